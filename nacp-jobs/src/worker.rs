@@ -15,29 +15,27 @@ mod reports;
 mod retention;
 mod runs;
 mod sharing;
+mod slots;
 mod state;
-mod streams;
+mod suspects;
+mod table;
 mod transition;
 mod unsent_log;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
 use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Text};
 
 use crate::clock::WallClock;
 use crate::config::Config;
-use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::ids::{HandlerId, JobId, JobKey, ReaderId, RunId};
-use crate::io::{Alarm, Io, Timer};
+use crate::ids::{HandlerId, JobId, ReaderId, RunId};
+use crate::io::{Alarm, Io};
 use crate::journal::Journal;
 use crate::mailbox::Interrupted;
 use crate::owner::controls::Controls;
-use crate::owner::index::KeyIndex;
-use crate::owner::pool::Pool;
 use crate::owner::readers::Readers;
 use crate::stream::Streaming;
 use crate::uptime::{Ledger, Uptime};
@@ -46,8 +44,10 @@ use job::Job;
 use retention::Retention;
 use runs::Run;
 pub use sharing::SharedSlots;
-use sharing::Sharing;
+use slots::Slots;
 use state::{Input, State};
+use suspects::{Suspects, is_crashing};
+use table::JobTable;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -64,19 +64,9 @@ pub(crate) struct Worker {
     config: Config,
     phase: Phase,
     clock: WallClock,
-    /// The latest submission time issued or restored.
-    last_since: u64,
-    jobs: BTreeMap<JobId, Box<Job>>,
-    by_key: KeyIndex,
-    /// The number of unfinished keyed jobs that each caller has started.
-    by_caller: HashMap<AppId, usize>,
-    handlers: HashMap<Text, HandlerId>,
-    stream_handlers: HashMap<HandlerId, Streaming>,
-    pools: HashMap<HandlerId, Pool>,
-    changed_pools: BTreeSet<HandlerId>,
-    sharing: Sharing,
-    /// Crash suspects. Only the first may run.
-    suspects: BTreeSet<JobId>,
+    jobs: JobTable,
+    slots: Slots,
+    suspects: Suspects,
     runs: BTreeMap<RunId, Run>,
     /// Runs that wait for a reader.
     streaming: BTreeSet<RunId>,
@@ -99,19 +89,12 @@ impl Worker {
             uptime: Uptime::new(now, config.keep_results, Ledger::default(), []),
             uptime_alarm: Alarm::default(),
             has_ledger: false,
+            jobs: JobTable::new(&config),
             config,
             phase: Phase::Serving,
             clock: WallClock::new(now, unix),
-            last_since: 0,
-            jobs: BTreeMap::new(),
-            by_key: KeyIndex::default(),
-            by_caller: HashMap::new(),
-            handlers: HashMap::new(),
-            stream_handlers: HashMap::new(),
-            pools: HashMap::new(),
-            changed_pools: BTreeSet::new(),
-            sharing: Sharing::default(),
-            suspects: BTreeSet::new(),
+            slots: Slots::default(),
+            suspects: Suspects::default(),
             runs: BTreeMap::new(),
             streaming: BTreeSet::new(),
             readers: Readers::default(),
@@ -131,16 +114,12 @@ impl Worker {
         limit: Option<usize>,
         shared: Option<SharedSlots>,
     ) -> HandlerId {
-        self.remove_handler(io, &name);
-        let handler = HandlerId(io.next_id());
-        if let Some(slots) = shared {
-            self.sharing.insert(handler, slots, name.clone());
-        }
-        let limit = limit.or_else(|| Some(shared?.count));
-        self.pools.insert(handler, Pool::new(limit));
-        self.handlers.insert(name.clone(), handler);
+        let handler = self.slots.add_handler(io, name.clone(), limit, shared);
         // The new handler may decode what the old one could not.
-        for id in self.select(|job| job.name == name && !persistence::is_crashing(job)) {
+        for id in self
+            .jobs
+            .select(&|job| job.name == name && !is_crashing(job))
+        {
             self.release(io, id);
         }
         self.resume_restored(io);
@@ -148,38 +127,19 @@ impl Worker {
     }
 
     pub(crate) fn has_handler(&self, name: &str) -> bool {
-        self.handlers.contains_key(name)
+        self.slots.has_handler(name)
     }
 
     pub(crate) fn remove_handler(&mut self, io: &mut Io, name: &str) {
-        if let Some(handler) = self.handlers.remove(name) {
-            self.release_handler(io, handler);
-        }
+        self.slots.remove_handler(io, name);
     }
 
-    fn release_handler(&mut self, io: &mut Io, handler: HandlerId) {
-        if let Some(pool) = self.pools.get_mut(&handler) {
-            pool.users -= 1;
-            if pool.users == 0 {
-                self.pools.remove(&handler);
-                self.stream_handlers.remove(&handler);
-                self.changed_pools.extend(self.sharing.remove(handler));
-                io.emit(Effect::HandlerReleased(handler));
-            }
-        }
+    pub(crate) fn set_streaming(&mut self, handler: HandlerId, streaming: Streaming) {
+        self.slots.set_streaming(handler, streaming);
     }
 
-    fn find(&self, key: &JobKey) -> Option<JobId> {
-        self.by_key.find(key, |id| self.jobs.get(&id)?.job_key())
-    }
-
-    /// Returns the matching jobs, oldest first.
-    fn select(&self, matches: impl Fn(&Job) -> bool) -> Vec<JobId> {
-        self.jobs
-            .iter()
-            .filter(|(_, job)| matches(job))
-            .map(|(id, _)| *id)
-            .collect()
+    pub(crate) fn streaming(&self, handler: HandlerId) -> Option<Streaming> {
+        self.slots.streaming(handler)
     }
 
     fn is_stored(&self, job: &Job) -> bool {
@@ -199,7 +159,7 @@ impl Worker {
 
     /// Does the work that the inputs since the last call have made possible.
     pub(crate) fn advance(&mut self, io: &mut Io) {
-        while let Some(handler) = self.changed_pools.pop_first() {
+        while let Some(handler) = self.slots.poll_changed() {
             self.start_queued(io, handler);
             self.refresh_positions(io, handler);
         }
@@ -219,18 +179,15 @@ impl Worker {
 
     fn start_queued(&mut self, io: &mut Io, handler: HandlerId) {
         while self.phase == Phase::Serving
-            && let Some(id) = self.next_job(handler)
+            && let Some(id) = self.slots.next_job(handler)
         {
             self.apply(io, id, Input::Slot);
         }
     }
 
     fn refresh_positions(&mut self, io: &mut Io, handler: HandlerId) {
-        let Some(pool) = self.pools.get_mut(&handler) else {
-            return;
-        };
-        for (id, place) in pool.refresh_throttled(io, || Timer::Positions(handler)) {
-            if let Some(job) = self.jobs.get_mut(&id) {
+        for (id, place) in self.slots.refresh_positions(io, handler) {
+            if let Some(job) = self.jobs.get_mut(id) {
                 job.place = place;
             }
             self.publish(id);
@@ -238,15 +195,12 @@ impl Worker {
     }
 
     pub(crate) fn handle_positions_due(&mut self, handler: HandlerId) {
-        if let Some(pool) = self.pools.get_mut(&handler) {
-            pool.is_throttled = false;
-            self.changed_pools.insert(handler);
-        }
+        self.slots.handle_positions_due(handler);
     }
 
     /// Sends a job's status to the readers that do not have it.
     fn publish(&mut self, id: JobId) {
-        let Some(job) = self.jobs.get(&id).filter(|job| job.is_accepted) else {
+        let Some(job) = self.jobs.get(id).filter(|job| job.is_accepted) else {
             return;
         };
         for reader in self.readers.ids(id) {
@@ -308,7 +262,7 @@ impl Worker {
 
     /// A job without a key ends with its request.
     fn cancel_unkeyed(&mut self, io: &mut Io, id: JobId, reason: Undelivered) {
-        let Some(job) = self.jobs.get(&id).filter(|job| job.key.is_none()) else {
+        let Some(job) = self.jobs.get(id).filter(|job| job.key.is_none()) else {
             return;
         };
         if let Some(run) = job.run() {
@@ -319,13 +273,7 @@ impl Worker {
 
     /// Ends the requests that the permissions no longer allow.
     pub(crate) fn revise_rights(&mut self, io: &mut Io) {
-        let mut revoked = Vec::new();
-        for (id, job) in &self.jobs {
-            let readers = self.readers.of(*id);
-            let denied = readers.filter(|(_, reader)| !job.may_wait(io, &reader.from));
-            revoked.extend(denied.map(|(reader, _)| (*id, reader)));
-        }
-        for (id, reader) in revoked {
+        for (id, reader) in self.jobs.revoked_readers(io, &self.readers) {
             self.readers.dismiss(io, reader, failure::forbidden(), None);
             self.cancel_unkeyed(io, id, Undelivered::Discarded);
         }
@@ -341,7 +289,10 @@ impl Worker {
     /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
     pub(crate) fn drain(&mut self, io: &mut Io) {
         self.close();
-        for id in self.select(|job| self.is_stored(job) || job.attempt().is_some()) {
+        for id in self
+            .jobs
+            .select(&|job| self.is_stored(job) || job.attempt().is_some())
+        {
             self.apply(io, id, Input::Suspend);
         }
         self.stop_accepting(io);
@@ -351,7 +302,8 @@ impl Worker {
     pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
         self.close();
         for id in self
-            .select(|job| !self.is_stored(job) && matches!(job.state, State::Queued | State::Held))
+            .jobs
+            .select(&|job| !self.is_stored(job) && matches!(job.state, State::Queued | State::Held))
         {
             self.discard(io, id, shutting_down().rejected());
         }
@@ -364,7 +316,7 @@ impl Worker {
         for run in self.runs.keys().copied().collect::<Vec<_>>() {
             self.interrupt(io, run, Interrupted::Cancelled(Undelivered::Terminated));
         }
-        for id in self.select(|_| true) {
+        for id in self.jobs.select(&|_| true) {
             self.complete_controls(io, id);
         }
         // No timer fires any more, so a failing store gets its last chance now.

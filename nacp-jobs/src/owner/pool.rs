@@ -19,8 +19,6 @@ pub(crate) struct Pool<T = JobId> {
     limit: Option<usize>,
     busy: usize,
     queue: JobSet<T>,
-    /// Jobs and runs that need the handler, plus one while it is registered.
-    pub(crate) users: usize,
     /// Whether positions have changed since the current sweep began.
     is_stale: bool,
     /// The last job that the sweep has visited, and how many jobs are queued up to it.
@@ -35,7 +33,6 @@ impl<T> Default for Pool<T> {
             limit: None,
             busy: 0,
             queue: JobSet::default(),
-            users: 0,
             is_stale: false,
             sweep: None,
             is_throttled: false,
@@ -47,7 +44,6 @@ impl<T: Numbered> Pool<T> {
     pub(crate) fn new(limit: Option<usize>) -> Self {
         Self {
             limit: limit.map(|limit| limit.max(1)),
-            users: 1,
             ..Self::default()
         }
     }

@@ -16,7 +16,7 @@ use crate::owner::access;
 use crate::owner::admission::{self, Admission, Found};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Ending;
-use crate::record::{FORMAT, Header, Unfinished, Verdict};
+use crate::record::Verdict;
 use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached};
 
 /// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
@@ -33,7 +33,7 @@ impl Worker {
         let is_reserved =
             key.is_some() && matches!(name.as_str(), wire::JOIN | wire::RESUBMIT | wire::ATTEMPT);
         if !is_reserved
-            && !self.handlers.contains_key(&name)
+            && !self.slots.has_handler(&name)
             && !self.can_answer(io, &request.from, &name, key.as_ref())
         {
             return false;
@@ -42,7 +42,9 @@ impl Worker {
             Some(key) if name == wire::ATTEMPT => self.admit_attempt(io, request, key),
             Some(key) => Keyed::parse(io, request, key)
                 .and_then(|keyed| self.admit_keyed(io, request, keyed)),
-            None => self.admit_plain(io, request, name),
+            None => self.slots.check_plain(&name).and_then(|()| {
+                self.admit_unkeyed(io, request, name, request.payload.clone(), None)
+            }),
         };
         if let Err(refusal) = admitted {
             io.respond(&request.running, refusal);
@@ -54,14 +56,29 @@ impl Worker {
     fn can_answer(&self, io: &Io, app: &AppId, name: &Text, key: Option<&Text>) -> bool {
         key.is_some_and(|key| {
             let key = access::scoped(io, app, name.clone(), key.clone());
-            match self.find(&key).and_then(|id| self.jobs.get(&id)) {
+            match self.jobs.find(&key).and_then(|id| self.jobs.get(id)) {
                 Some(job) => job.handler.is_some(),
                 None => self.retention.find(&key).is_some(),
             }
         })
     }
 
-    pub(super) fn admit_unkeyed(
+    pub(crate) fn admit_streams(
+        &mut self,
+        io: &mut Io,
+        request: &Requested,
+        opening: Opening,
+        argument: Payload,
+    ) -> Result<(), Answer> {
+        let name = opening.name.clone();
+        self.slots.check_streams(&name)?;
+        if request.options.as_ref().is_some_and(|it| it.key.is_some()) {
+            return Err(failure::unrepeatable());
+        }
+        self.admit_unkeyed(io, request, name, argument, Some(opening))
+    }
+
+    fn admit_unkeyed(
         &mut self,
         io: &mut Io,
         request: &Requested,
@@ -72,7 +89,12 @@ impl Worker {
         if self.phase != Phase::Serving {
             return Err(shutting_down().rejected());
         }
-        let mut job = Job::new(name, None, None, self.record(io, request, argument));
+        let mut job = Job::new(
+            name,
+            None,
+            None,
+            self.jobs.record(io, &self.clock, request, argument),
+        );
         let limit = request
             .options
             .as_ref()
@@ -96,8 +118,8 @@ impl Worker {
         keyed: Keyed,
     ) -> Result<(), Answer> {
         let has_run = self.retention.has_discarded(&keyed.submission);
-        let found = match self.find(&keyed.key) {
-            Some(id) => Found::Unfinished(id, self.jobs.get(&id).and_then(|job| job.digest)),
+        let found = match self.jobs.find(&keyed.key) {
+            Some(id) => Found::Unfinished(id, self.jobs.get(id).and_then(|job| job.digest)),
             None => match self.retention.find(&keyed.key) {
                 Some(outcome) => {
                     Found::Finished(outcome.id, outcome.as_previous(&keyed, io.now, has_run))
@@ -133,7 +155,7 @@ impl Worker {
         request: &Requested,
         keyed: &Keyed,
     ) -> Result<(), Answer> {
-        let job = self.jobs.get_mut(&id).ok_or_else(failure::expired)?;
+        let job = self.jobs.get_mut(id).ok_or_else(failure::expired)?;
         let reader = self.readers.attach(io, id, request, Some(true));
         let first = job.header.submission.as_ref();
         if *first.map_or(&job.header.id, |first| &first.0) == keyed.submission.0 {
@@ -173,7 +195,9 @@ impl Worker {
 
     fn create(&mut self, io: &mut Io, request: &Requested, keyed: Keyed) -> Result<(), Answer> {
         self.check_capacity(request, &keyed.key.name)?;
-        let mut record = self.record(io, request, keyed.argument.clone());
+        let mut record = self
+            .jobs
+            .record(io, &self.clock, request, keyed.argument.clone());
         record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
         if let Some(failed) = self.retention.find(&keyed.key)
             && keyed.mode == Some(Mode::Resume)
@@ -191,7 +215,7 @@ impl Worker {
         }
         if self
             .jobs
-            .get(&id)
+            .get(id)
             .is_some_and(|job| job.state == State::Starting)
         {
             io.emit(Effect::Starting(request.from.clone()));
@@ -200,7 +224,7 @@ impl Worker {
     }
 
     pub(super) fn may(&self, io: &Io, app: &AppId, action: JobAction, key: &JobKey) -> bool {
-        let active = self.find(key).and_then(|id| self.jobs.get(&id));
+        let active = self.jobs.find(key).and_then(|id| self.jobs.get(id));
         if active.is_some_and(|job| job.is_attempt_of(app)) {
             return true;
         }
@@ -211,14 +235,7 @@ impl Worker {
     }
 
     pub(super) fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
-        if !self.handlers.contains_key(name) {
-            return Err(failure::not_found(format!(
-                "no job handler registered for '{name}'"
-            )));
-        }
-        if self.streaming_of(name).is_some() {
-            return Err(failure::unrepeatable());
-        }
+        self.slots.check_keyed(name)?;
         if let Some(error) = self.store_error() {
             return Err(Failure::new(format!("the job store is failing: {error}"))
                 .unavailable()
@@ -228,46 +245,7 @@ impl Worker {
         if self.phase != Phase::Serving && self.journal.is_none() {
             return Err(shutting_down().rejected());
         }
-        let of_caller = self.by_caller.get(&request.from).copied().unwrap_or(0);
-        let limits = [
-            (
-                "max_jobs_per_caller",
-                of_caller,
-                self.config.max_jobs_per_caller,
-            ),
-            ("max_jobs", self.by_key.len(), self.config.max_jobs),
-        ];
-        admission::check_limits(
-            "too many unfinished jobs: the worker's",
-            limits.map(|(option, count, limit)| (option, count as u64 + 1, limit as u64)),
-        )
-    }
-
-    pub(super) fn record(&self, io: &Io, request: &Requested, argument: Payload) -> Unfinished {
-        let header = Header {
-            format: FORMAT,
-            from: request.from.clone(),
-            id: request.id.clone(),
-            since: self
-                .clock
-                .micros(io.now)
-                .max(self.last_since.saturating_add(1)),
-            starts: 0,
-            headers: request
-                .options
-                .as_ref()
-                .map(|options| options.headers.clone())
-                .unwrap_or_default(),
-            parts: 0,
-            submission: None,
-        };
-        Unfinished {
-            header,
-            argument,
-            checkpoint: None,
-            progress: None,
-            is_paused: false,
-        }
+        self.jobs.check_limits(&request.from)
     }
 
     pub(super) fn insert_requested(
@@ -283,7 +261,7 @@ impl Worker {
         }
         let is_joined = job.key.as_ref().map(|_| false);
         let may_control = job.allows(io, &request.from, JobAction::Control, true);
-        let id = self.insert(io, job);
+        let id = self.jobs.insert(io, job);
         let reader = self.readers.attach(io, id, request, is_joined);
         self.readers.set_read_only(reader, !may_control);
         id
@@ -295,7 +273,7 @@ impl Worker {
             let key = access::scoped(io, app, name.clone(), key);
             match self.retention.find(&key) {
                 _ if !self.may(io, app, JobAction::Watch, &key) => Holding::Unknown,
-                _ if self.find(&key).is_some() => Holding::Active,
+                _ if self.jobs.find(&key).is_some() => Holding::Active,
                 Some(outcome)
                     if outcome.record.summary.verdict == Verdict::Succeeded
                         && io.now < outcome.fresh_until =>

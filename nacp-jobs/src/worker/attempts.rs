@@ -11,14 +11,13 @@ use super::attempt::Attempt;
 use super::job::Job;
 use super::state::{Input, State};
 use super::{Phase, Worker, shutting_down};
-use crate::argument;
 use crate::digest::Digest;
-use crate::failure;
 use crate::ids::JobId;
 use crate::io::{Alarm, Io, Timer};
 use crate::owner::access;
 use crate::owner::keyed::check_key;
 use crate::wire::{Assignment, Held, Lease, Leased};
+use crate::{argument, failure};
 
 /// The longest wait for a hub's next `NApp.lease`, which also bounds how long a departed hub is remembered.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
@@ -60,10 +59,10 @@ impl Worker {
         self.check_capacity(request, &job_key.name)?;
         job_key.key = key.clone();
         let entry = (hub.clone(), key);
-        if self.hubs.attempts.contains_key(&entry) || self.find(&job_key).is_some() {
+        if self.hubs.attempts.contains_key(&entry) || self.jobs.find(&job_key).is_some() {
             return Err(Answer::not_ok("key-in-use", Payload::empty()));
         }
-        let mut record = self.record(io, request, argument);
+        let mut record = self.jobs.record(io, &self.clock, request, argument);
         (record.checkpoint, record.header.parts) = (checkpoint, assignment.parts);
         // The hub re-attaches without an argument, so none has to match.
         let mut job = Job::keyed(job_key, Some(Digest::default()), record);
@@ -98,7 +97,7 @@ impl Worker {
             .range((hub.clone(), Text::default())..)
             .take_while(|((owner, _), _)| lease.list && owner == hub);
         let held = held.filter_map(|((_, key), id)| {
-            let job = self.jobs.get(id)?;
+            let job = self.jobs.get(*id)?;
             Some(Held {
                 name: job.name.clone(),
                 key: key.clone(),
@@ -110,7 +109,7 @@ impl Worker {
             attempts: held.collect(),
             can_stop: true,
             shared: if lease.list {
-                self.sharing.describe()
+                self.slots.describe_shared()
             } else {
                 Vec::new()
             },
@@ -142,7 +141,7 @@ impl Worker {
     pub(crate) fn handle_refused(&mut self, io: &mut Io, app: &AppId) {
         let was_last_gateway = io.node.gateways().next().is_none()
             && io.node.link(app).is_none_or(|link| link.is_gateway);
-        let cut_off = self.select(|job| {
+        let cut_off = self.jobs.select(&|job| {
             let (hub, attempt) = (&job.header.from, job.attempt());
             let is_behind = |attempt: &Attempt| was_last_gateway && attempt.via_gateway;
             attempt.is_some_and(|attempt| hub == app || is_behind(attempt)) && !io.is_online(hub)
@@ -158,7 +157,7 @@ impl Worker {
 
     /// Releases an attempt that its hub has not released.
     fn give_up_attempt(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         if let Some(token) = job.detail().on_response.take() {
@@ -174,7 +173,7 @@ impl Worker {
     }
 
     pub(super) fn release_attempt(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         let hub = job.header.from.clone();

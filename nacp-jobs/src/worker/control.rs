@@ -1,22 +1,20 @@
 //! Signals, and the operator's view of jobs (specification, 15.6).
 
-use hashbrown::HashMap;
 use nacp_link::{Answer, JobAction, RunningId, Undelivered};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
 use super::Worker;
-use super::job::Job;
 use super::state::{Input, State};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::ids::JobId;
+use crate::ids::{JobId, RunId};
 use crate::io::{Io, Timer};
 use crate::journal::Waiter;
 use crate::mailbox::Mailbox;
 use crate::owner::access;
 use crate::owner::controls::{Operator, PendingControl};
 use crate::record::{ABORTED, Field};
-use crate::status::{JobInfo, JobState, is_listable};
+use crate::status::JobInfo;
 use crate::wire::Control;
 
 impl Worker {
@@ -32,7 +30,7 @@ impl Worker {
         };
         if self
             .jobs
-            .get(&id)
+            .get(id)
             .is_none_or(|job| job.allows(io, from, JobAction::Control, true))
         {
             return self.signal(io, id, from, signal);
@@ -42,8 +40,15 @@ impl Worker {
         self.cancel_unkeyed(io, id, Undelivered::Discarded);
     }
 
+    pub(crate) fn abort_run(&mut self, io: &mut Io, run: RunId) {
+        if let Some((id, job)) = self.job_of(run) {
+            let from = job.header.from.clone();
+            self.signal(io, id, &from, Signal::Abort);
+        }
+    }
+
     pub(super) fn signal(&mut self, io: &mut Io, id: JobId, from: &AppId, signal: Signal) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         let is_abort = signal == Signal::Abort;
@@ -90,7 +95,7 @@ impl Worker {
     }
 
     fn set_paused(&mut self, io: &mut Io, id: JobId, wants_pause: bool) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         let is_starting = job.state == State::Starting;
@@ -119,7 +124,7 @@ impl Worker {
         if !self.may(io, dispatcher, JobAction::Control, key) {
             return Err(failure::forbidden());
         }
-        if let Some(id) = self.find(key)
+        if let Some(id) = self.jobs.find(key)
             && self
                 .readers
                 .of(id)
@@ -131,36 +136,8 @@ impl Worker {
         Ok(())
     }
 
-    fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId, job: &Job) -> bool {
-        let is_attached = self.readers.of(id).any(|(_, reader)| reader.from == *app);
-        job.allows(io, app, action, is_attached)
-    }
-
     pub(crate) fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
-        let (mut list, mut queued) = (Vec::new(), HashMap::new());
-        for (id, job) in &self.jobs {
-            let mut state = job.status(false).state();
-            if job.state == State::Queued {
-                let place = queued.entry(job.handler).or_insert(0);
-                *place += 1;
-                state = JobState::Waits { place: *place };
-            }
-            let has_ended = job.state == State::Committing && job.is_abort_committed;
-            if !has_ended && self.allows(io, app, JobAction::Watch, *id, job) {
-                list.push(JobInfo {
-                    id: job.header.id.clone(),
-                    name: job.name.to_string(),
-                    key: job.key.clone().map(String::from),
-                    from: job.header.from.clone(),
-                    age_ms: self.clock.micros(io.now).saturating_sub(job.header.since) / 1000,
-                    state,
-                    progress: job.progress().filter(|update| is_listable(update)).cloned(),
-                    quarantined: job.quarantine_reason().map(str::to_owned),
-                    wait_reason: None,
-                });
-            }
-        }
-        list
+        self.jobs.list(io, app, &self.readers, &self.clock)
     }
 
     pub(crate) fn control(
@@ -172,11 +149,11 @@ impl Worker {
         operator: Operator,
     ) {
         let found = self.find_controlled(io, app, control);
-        let found = found.and_then(|id| self.jobs.get_key_value(&id));
-        let Some((&id, job)) = found else {
+        let found = found.and_then(|id| Some((id, self.jobs.get(id)?)));
+        let Some((id, job)) = found else {
             return operator.respond(io, failure::not_running(&control.job));
         };
-        if !self.allows(io, app, JobAction::Control, id, job) {
+        if !job.allows_operator(io, app, JobAction::Control, id, &self.readers) {
             return operator.respond(io, failure::forbidden());
         }
         let (is_abort, is_pause) = (signal == Signal::Abort, signal == Signal::Pause);
@@ -201,22 +178,13 @@ impl Worker {
     }
 
     pub(crate) fn find_controlled(&self, io: &Io, app: &AppId, control: &Control) -> Option<JobId> {
-        let request = &control.job;
-        // A caller that has joined knows the job by the id of its own request.
-        let found = self.jobs.iter().find(|(id, job)| {
-            let is_meant = job.header.id == *request
-                || self
-                    .readers
-                    .of(**id)
-                    .any(|(_, reader)| reader.request == *request);
-            is_meant && self.allows(io, app, JobAction::Watch, **id, job)
-        });
-        found.map(|(id, _)| *id)
+        self.jobs
+            .find_by_request(io, app, &control.job, &self.readers)
     }
 
     pub(crate) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
         let is_last = self.has_terminated();
-        let state = || self.jobs.get(&id).map(|job| job.status(false).state());
+        let state = || self.jobs.get(id).map(|job| job.status(false).state());
         self.controls.complete(io, id, state, is_last);
     }
 }

@@ -63,7 +63,7 @@ impl Worker {
 
     fn forget(&mut self, id: JobId) -> Option<JobKey> {
         let key = self.retention.remove(id)?.key;
-        if self.find(&key).is_none() {
+        if self.jobs.find(&key).is_none() {
             self.store_discarded(&key);
         }
         Some(key)
@@ -73,10 +73,7 @@ impl Worker {
     pub(crate) fn handle_reported(&mut self, id: JobId) {
         if let Some(outcome) = self.retention.get_mut(id)
             && !std::mem::replace(&mut outcome.record.summary.is_reported, true)
-            && self
-                .by_key
-                .find(&outcome.key, |id| self.jobs.get(&id)?.job_key())
-                .is_none()
+            && self.jobs.find(&outcome.key).is_none()
             && let Some(journal) = &mut self.journal
         {
             write_summary(journal, outcome);
@@ -91,11 +88,11 @@ impl Worker {
         self.clock = clock;
         for outcome in self.retention.iter_mut() {
             outcome.record.summary.until = clock.micros(outcome.fresh_until);
-            if let Some(journal) = self.journal.as_mut().filter(|_| {
-                self.by_key
-                    .find(&outcome.key, |id| self.jobs.get(&id)?.job_key())
-                    .is_none()
-            }) {
+            if let Some(journal) = self
+                .journal
+                .as_mut()
+                .filter(|_| self.jobs.find(&outcome.key).is_none())
+            {
                 write_summary(journal, outcome);
             }
         }

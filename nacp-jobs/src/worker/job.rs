@@ -8,10 +8,11 @@ use nacp_proto::{AppId, Charge, Payload, Text};
 use super::attempt::Attempt;
 use super::state::State;
 use crate::digest::Digest;
-use crate::ids::{HandlerId, JobKey, RunId};
+use crate::ids::{HandlerId, JobId, JobKey, RunId};
 use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::owner::access;
+use crate::owner::readers::Readers;
 use crate::record::{ABORTED, Finished, Header, Unfinished, Verdict};
 use crate::wire::{Opening, Status};
 
@@ -150,6 +151,19 @@ impl Job {
             Some(&self.header.from),
         );
         self.is_attempt_of(app) || access::allows(io, app, access, is_attached)
+    }
+
+    /// As [`allows`](Self::allows), for an app that may or may not be among the job's readers.
+    pub(super) fn allows_operator(
+        &self,
+        io: &Io,
+        app: &AppId,
+        action: JobAction,
+        id: JobId,
+        readers: &Readers,
+    ) -> bool {
+        let is_attached = readers.of(id).any(|(_, reader)| reader.from == *app);
+        self.allows(io, app, action, is_attached)
     }
 
     pub(super) fn is_attempt_of(&self, hub: &AppId) -> bool {

@@ -12,7 +12,7 @@ use crate::record::{Field, entry_key};
 impl Worker {
     /// Call it when a job has been aborted and when a write has failed, since either may come first.
     pub(super) fn discard_oversized(&mut self, io: &mut Io, id: JobId) {
-        let (Some(journal), Some(job)) = (&mut self.journal, self.jobs.get_mut(&id)) else {
+        let (Some(journal), Some(job)) = (&mut self.journal, self.jobs.get_mut(id)) else {
             return;
         };
         let is_aborted = job.is_aborted() || job.is_abort_deferred;
@@ -36,7 +36,7 @@ impl Worker {
 
     /// Ends a job as aborted, in place of an outcome that no caller has seen.
     fn replace_outcome(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         tracing::warn!(job = %job.name, key = job.key.as_deref(), "discarding the result of an aborted job, which cannot be stored");

@@ -7,6 +7,7 @@ use nacp_proto::{Headers, MessageId, Payload};
 
 use super::job::Job;
 use super::state::{Input, State};
+use super::suspects::{MAX_STARTS, is_crashing, triage};
 use super::{Phase, Worker};
 use crate::digest::Digest;
 use crate::effect::{Change, Effect};
@@ -16,13 +17,6 @@ use crate::io::{Io, Timer};
 use crate::journal::{Journal, Waiter};
 use crate::record::{self, FORMAT, Field, Finished, Header, Record, Unfinished};
 use crate::wire::encode;
-
-/// A job that was running at so many crashes, without a checkpoint between them, is quarantined.
-const MAX_STARTS: u32 = 5;
-
-pub(super) const fn is_crashing(job: &Job) -> bool {
-    job.header.starts >= MAX_STARTS
-}
 
 impl Worker {
     /// Takes over the contents of a store. Returns whether any job is unfinished.
@@ -43,17 +37,17 @@ impl Worker {
                 }
                 Record::Unreadable(reason) => {
                     let job = Job::keyed(key, None, self.placeholder(io));
-                    let id = self.insert(io, job);
+                    let id = self.jobs.insert(io, job);
                     self.quarantine(io, id, reason);
                 }
             }
         }
         self.count_uptime(io, has_ledger);
         self.resume_restored(io);
-        for job in self
+        for (_, job) in self
             .jobs
-            .values()
-            .filter(|job| job.state == State::AwaitingHandler)
+            .iter()
+            .filter(|(_, job)| job.state == State::AwaitingHandler)
         {
             tracing::warn!(job = %job.name, key = job.key.as_deref(), "a stored job waits for a handler");
         }
@@ -66,7 +60,7 @@ impl Worker {
         let mut job = Job::keyed(key, Some(digest), record);
         let (is_aborted, is_crashing) = (job.is_aborted(), is_crashing(&job));
         (job.is_restored, job.is_abort_committed) = (true, is_aborted);
-        let id = self.insert(io, job);
+        let id = self.jobs.insert(io, job);
         if is_aborted {
             self.apply(io, id, Input::Abort);
         } else if is_crashing {
@@ -103,38 +97,17 @@ impl Worker {
     pub(super) fn resume_restored(&mut self, io: &mut Io) {
         let jobs = self.jobs.iter();
         let ready = jobs.filter(|(_, job)| {
-            job.state == State::AwaitingHandler && self.handlers.contains_key(&job.name)
+            job.state == State::AwaitingHandler && self.slots.has_handler(&job.name)
         });
-        let ready: Vec<_> = ready
-            .map(|(id, job)| {
-                (
-                    *id,
-                    if job.wants_pause {
-                        0
-                    } else {
-                        job.header.starts
-                    },
-                )
-            })
-            .collect();
-        let isolates = ready.iter().any(|(_, starts)| *starts == MAX_STARTS - 1);
-        for (id, starts) in ready {
-            self.apply(
-                io,
-                id,
-                if isolates && starts > 0 {
-                    Input::Isolate
-                } else {
-                    Input::Enqueue
-                },
-            );
+        for (id, input) in triage(&ready.collect::<Vec<_>>()) {
+            self.apply(io, id, input);
         }
     }
 
     /// Runs `write` if the job is stored.
     pub(super) fn store(&mut self, id: JobId, write: impl FnOnce(&mut Journal, &JobKey, &mut Job)) {
         if let Some(journal) = &mut self.journal
-            && let Some(job) = self.jobs.get_mut(&id)
+            && let Some(job) = self.jobs.get_mut(id)
             && job.is_storable()
             && let Some(key) = job.job_key()
         {
@@ -166,7 +139,7 @@ impl Worker {
 
     /// Only an accepted job replaces the previous outcome of its key.
     fn accept(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         job.is_accepted = true;
@@ -222,7 +195,7 @@ impl Worker {
             .map(Journal::committed)
             .unwrap_or_default()
         {
-            match (waiter, self.jobs.get_mut(&id)) {
+            match (waiter, self.jobs.get_mut(id)) {
                 (Waiter::Checkpoint(token), _) => {
                     io.settle(token, Ok(()));
                     self.clear_suspect(io, id);
@@ -250,7 +223,7 @@ impl Worker {
             .map(|journal| journal.failed(io, error, Some(Timer::StoreRetry)));
         let waiters = waiters.unwrap_or_default();
         for &(id, waiter) in &waiters {
-            let state = self.jobs.get(&id).map(|job| job.state);
+            let state = self.jobs.get(id).map(|job| job.state);
             match waiter {
                 Waiter::Accept => {
                     let failure = Failure::new(format!("the job cannot be stored: {error}"));
@@ -278,11 +251,7 @@ impl Worker {
     /// Leaves the store as a crash would have. Later changes would be incomplete without those that are dropped.
     fn abandon_store(&mut self, io: &mut Io) {
         self.journal = None;
-        for (_, mut job) in std::mem::take(&mut self.jobs) {
-            if let Some(token) = job.detail().on_response {
-                io.settle(token, Err(Undelivered::Terminated));
-            }
-        }
+        self.jobs.abandon(io);
         self.phase = Phase::Abandoned;
     }
 

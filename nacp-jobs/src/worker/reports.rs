@@ -16,7 +16,7 @@ use crate::wire::{self, Report};
 
 impl Worker {
     fn attempt_mut(&mut self, id: JobId) -> Option<&mut Attempt> {
-        self.jobs.get_mut(&id)?.detail().attempt.as_deref_mut()
+        self.jobs.get_mut(id)?.detail().attempt.as_deref_mut()
     }
 
     /// Changes the log of a run. Returns `false` if it is not an attempt.
@@ -45,7 +45,7 @@ impl Worker {
 
     /// Sends an attempt's next report or, after the last one, its response.
     pub(super) fn advance_attempt(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id).filter(|job| job.attempt().is_some()) else {
+        let Some(job) = self.jobs.get_mut(id).filter(|job| job.attempt().is_some()) else {
             return;
         };
         if job.attempt().is_some_and(|attempt| attempt.is_released) {

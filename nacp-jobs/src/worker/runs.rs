@@ -54,15 +54,13 @@ fn refusal(interrupted: Option<Interrupted>) -> Undelivered {
 
 impl Worker {
     pub(super) fn start_run(&mut self, io: &mut Io, id: JobId) -> Option<RunId> {
-        let job = self.jobs.get_mut(&id)?;
+        let job = self.jobs.get_mut(id)?;
         let (run, handler) = (RunId(io.next_id()), job.handler?);
-        let pool = self.pools.get_mut(&handler)?;
-        pool.acquire();
-        pool.users += 1;
+        let is_limited = self.slots.acquire(handler);
         let state = Run {
             job: id,
             handler,
-            outlives_node: pool.is_limited() || (job.key.is_some() && self.journal.is_some()),
+            outlives_node: is_limited || (job.key.is_some() && self.journal.is_some()),
             interrupted: None,
             decode_error: None,
             current: None,
@@ -104,9 +102,7 @@ impl Worker {
         let id = self.runs.get(&run)?.job;
         Some((
             id,
-            self.jobs
-                .get_mut(&id)
-                .filter(|job| job.run() == Some(run))?,
+            self.jobs.get_mut(id).filter(|job| job.run() == Some(run))?,
         ))
     }
 
@@ -197,7 +193,7 @@ impl Worker {
     /// Completes the current item if it has been consumed, and offers the next.
     pub(super) fn stream(&mut self, io: &mut Io, id: RunId) {
         while let Some(run) = self.runs.get_mut(&id)
-            && let Some(job) = self.jobs.get_mut(&run.job)
+            && let Some(job) = self.jobs.get_mut(run.job)
         {
             if let Some((item, receipt)) = &run.current {
                 // A hub holds a part until it has a caller, which must not delay a handover.
@@ -238,7 +234,7 @@ impl Worker {
     }
 
     pub(super) fn handle_receipt(&mut self, io: &mut Io, (job, token, result): Receipt) {
-        if let Some(id) = self.jobs.get(&job).and_then(|job| job.run())
+        if let Some(id) = self.jobs.get(job).and_then(|job| job.run())
             && let Some((item, best)) = self.runs.get_mut(&id).and_then(|run| run.current.as_mut())
             && item.token == token
         {
@@ -280,11 +276,7 @@ impl Worker {
             // The handler has recovered, so a later failure is an ordinary one.
             run.decode_error = None;
         }
-        if self
-            .jobs
-            .get(&id)
-            .is_some_and(|job| job.attempt().is_some())
-        {
+        if self.jobs.get(id).is_some_and(|job| job.attempt().is_some()) {
             return self.report_checkpoint(io, id, token);
         }
         if self.journal.is_none() {
@@ -334,15 +326,11 @@ impl Worker {
         let Some(Run { handler, .. }) = self.runs.remove(&id) else {
             return;
         };
-        if let Some(pool) = self.pools.get_mut(&handler) {
-            pool.release();
-        }
-        self.changed_pools.insert(handler);
-        self.release_handler(io, handler);
+        self.slots.release(io, handler);
     }
 
     fn conclude(&mut self, io: &mut Io, id: JobId, answer: Answer, decode_error: Option<String>) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         if answer.result().is_some() {

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use nacp_proto::Text;
 
-use super::Worker;
-use crate::ids::{HandlerId, JobId};
-use crate::owner::pool::Pool;
+use crate::ids::HandlerId;
 use crate::wire::Shared;
 
 /// A limit on the jobs that several handlers run together, from [`Endpoint::shared_slots`](crate::Endpoint::shared_slots).
@@ -23,6 +21,10 @@ pub(super) struct Sharing(BTreeMap<HandlerId, (SharedSlots, Text)>);
 impl Sharing {
     pub(super) fn insert(&mut self, handler: HandlerId, slots: SharedSlots, name: Text) {
         self.0.insert(handler, (slots, name));
+    }
+
+    pub(super) fn slots_of(&self, handler: HandlerId) -> Option<SharedSlots> {
+        Some(self.0.get(&handler)?.0)
     }
 
     /// Forgets a handler, and returns another that may use the slots that it had.
@@ -44,23 +46,8 @@ impl Sharing {
         groups.collect()
     }
 
-    fn handlers(&self, slots: SharedSlots) -> impl Iterator<Item = HandlerId> {
+    pub(super) fn handlers(&self, slots: SharedSlots) -> impl Iterator<Item = HandlerId> {
         let members = self.0.iter().filter(move |(_, (own, _))| *own == slots);
         members.map(|(handler, _)| *handler)
-    }
-}
-
-impl Worker {
-    /// Returns the job that may take one of a handler's slots now. Of the handlers that share them, the oldest job is first.
-    pub(super) fn next_job(&self, handler: HandlerId) -> Option<JobId> {
-        let Some(&(slots, _)) = self.sharing.0.get(&handler) else {
-            return self.pools.get(&handler)?.next();
-        };
-        let pools = || {
-            let handlers = self.sharing.handlers(slots);
-            handlers.filter_map(|handler| self.pools.get(&handler))
-        };
-        let has_slot = pools().map(Pool::busy).sum::<usize>() < slots.count;
-        pools().filter_map(Pool::next).min().filter(|_| has_slot)
     }
 }

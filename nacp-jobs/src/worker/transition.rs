@@ -2,9 +2,9 @@
 
 use nacp_link::{Answer, Undelivered};
 
-use super::Worker;
 use super::job::Job;
 use super::state::{Input, State, Stop};
+use super::{Phase, Worker};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
@@ -20,7 +20,7 @@ impl Worker {
     pub(super) fn apply(&mut self, io: &mut Io, id: JobId, input: Input) {
         let mut next = Some(input);
         while let Some(input) = next
-            && let Some(job) = self.jobs.get_mut(&id)
+            && let Some(job) = self.jobs.get_mut(id)
             && let Some(to) = job.state.on(input)
         {
             let from = std::mem::replace(&mut job.state, to);
@@ -36,7 +36,7 @@ impl Worker {
 
     /// Ends a job without an outcome.
     pub(super) fn discard(&mut self, io: &mut Io, id: JobId, answer: Answer) {
-        if let Some(job) = self.jobs.get_mut(&id) {
+        if let Some(job) = self.jobs.get_mut(id) {
             let request = job.header.id.clone();
             job.detail().answer = Some(answer.clone());
             io.emit(Effect::Skipped { request, answer });
@@ -45,22 +45,10 @@ impl Worker {
     }
 
     fn leave(&mut self, io: &mut Io, id: JobId, from: State, to: State) {
-        let Some(job) = self.jobs.get_mut(&id) else {
+        let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
-        if let Some(handler) = job.handler
-            && let Some(pool) = self.pools.get_mut(&handler)
-        {
-            if from == State::Queued {
-                pool.remove(id);
-            }
-            match (from.reserves_slot(), to.reserves_slot()) {
-                (false, true) => pool.acquire(),
-                (true, false) => pool.release(),
-                _ => {}
-            }
-            self.changed_pools.insert(handler);
-        }
+        self.slots.handle_transition(id, job, from);
         if from == State::Quarantined {
             job.detail().quarantine = None;
         }
@@ -85,18 +73,22 @@ impl Worker {
 
     /// Returns the input that follows without waiting.
     fn enter(&mut self, io: &mut Io, id: JobId, from: State, to: State) -> Option<Input> {
-        let job = self.jobs.get_mut(&id)?;
+        let job = self.jobs.get_mut(id)?;
         match to {
-            State::AwaitingHandler => self
-                .handlers
-                .contains_key(&job.name)
-                .then_some(Input::Enqueue),
+            State::AwaitingHandler => self.slots.has_handler(&job.name).then_some(Input::Enqueue),
             State::Isolating => {
-                self.bind_handler(id);
-                self.suspects.insert(id);
-                (self.suspects.len() == 1).then_some(Input::Enqueue)
+                self.slots.bind(job);
+                self.suspects.insert(id).then_some(Input::Enqueue)
             }
-            State::Queued => self.enter_queued(id, from),
+            State::Queued => {
+                if from.has_run() {
+                    job.set_starts(0);
+                }
+                self.slots.enqueue(id, job);
+                // Starting here keeps jobs and abilities in the order of their requests.
+                let is_next = self.slots.next_job(job.handler?) == Some(id);
+                (is_next && self.phase == Phase::Serving).then_some(Input::Slot)
+            }
             State::Starting => {
                 job.set_starts(job.header.starts.saturating_add(1));
                 if job.wants_pause {
@@ -131,9 +123,7 @@ impl Worker {
             State::Quarantined => {
                 let (key, reason) = (job.caller_key(), job.quarantine_reason());
                 tracing::error!(job = %job.name, key, reason, "job quarantined; it stays in the store");
-                if let Some(handler) = job.handler.take() {
-                    self.release_handler(io, handler);
-                }
+                self.slots.unbind(io, job);
                 self.report_quarantine(io, id);
                 None
             }
@@ -145,34 +135,8 @@ impl Worker {
         }
     }
 
-    /// A job keeps its handler, even if that is removed later.
-    fn bind_handler(&mut self, id: JobId) {
-        if let Some(job) = self.jobs.get_mut(&id).filter(|job| job.handler.is_none())
-            && let Some(handler) = self.handlers.get(&job.name)
-            && let Some(pool) = self.pools.get_mut(handler)
-        {
-            job.handler = Some(*handler);
-            pool.users += 1;
-        }
-    }
-
-    fn enter_queued(&mut self, id: JobId, from: State) -> Option<Input> {
-        self.bind_handler(id);
-        let job = self.jobs.get_mut(&id)?;
-        if from.has_run() {
-            job.set_starts(0);
-        }
-        let handler = job.handler?;
-        let pool = self.pools.get_mut(&handler)?;
-        job.place = pool.push(id);
-        self.changed_pools.insert(handler);
-        // Starting here keeps jobs and abilities in the order of their requests.
-        let starts = self.phase == super::Phase::Serving && self.next_job(handler) == Some(id);
-        starts.then_some(Input::Slot)
-    }
-
     fn await_commit(&mut self, id: JobId) -> Option<Input> {
-        let job = self.jobs.get(&id)?;
+        let job = self.jobs.get(id)?;
         let Some(journal) = self.journal.as_mut().filter(|_| job.is_storable()) else {
             return Some(Input::Committed);
         };
@@ -181,7 +145,7 @@ impl Worker {
     }
 
     fn enter_committing(&mut self, io: &mut Io, id: JobId, from: State) -> Option<Input> {
-        let job = self.jobs.get_mut(&id)?;
+        let job = self.jobs.get_mut(id)?;
         if !from.has_run() {
             let (request, answer) = (job.header.id.clone(), failure::aborted());
             job.detail().answer = Some(answer.clone());
@@ -214,9 +178,10 @@ impl Worker {
 
     /// Removes a job and responds to its readers.
     fn finish(&mut self, io: &mut Io, id: JobId, has_outcome: bool) {
-        let Some(mut job) = self.remove(io, id) else {
+        let Some(mut job) = self.jobs.remove(id) else {
             return;
         };
+        self.slots.unbind(io, &mut job);
         let detail = std::mem::take(job.detail());
         let key = job.job_key().filter(|_| detail.attempt.is_none());
         if let Some(attempt) = detail.attempt {
@@ -259,42 +224,16 @@ impl Worker {
         }
     }
 
-    pub(super) fn insert(&mut self, io: &mut Io, job: Job) -> JobId {
-        let id = JobId(io.next_id());
-        self.last_since = self.last_since.max(job.header.since);
-        if let Some(key) = job.job_key() {
-            self.by_key.insert(&key, id);
-            *self.by_caller.entry(job.header.from.clone()).or_default() += 1;
-        }
-        self.jobs.insert(id, Box::new(job));
-        id
-    }
-
-    fn remove(&mut self, io: &mut Io, id: JobId) -> Option<Box<Job>> {
-        let job = self.jobs.remove(&id)?;
-        if let Some(key) = job.job_key() {
-            self.by_key.remove(&key, id);
-            let caller = self.by_caller.entry(job.header.from.clone());
-            caller.and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));
-        }
-        if let Some(handler) = job.handler {
-            self.release_handler(io, handler);
-        }
-        Some(job)
-    }
-
     /// Lets the next crash suspect run.
     pub(super) fn clear_suspect(&mut self, io: &mut Io, id: JobId) {
-        if self.suspects.remove(&id)
-            && let Some(next) = self.suspects.first()
-        {
-            self.apply(io, *next, Input::Enqueue);
+        if let Some(next) = self.suspects.remove(id) {
+            self.apply(io, next, Input::Enqueue);
         }
     }
 
     /// Gives the readers of a quarantined job the reason.
     pub(super) fn report_quarantine(&mut self, io: &mut Io, id: JobId) {
-        let job = self.jobs.get_mut(&id);
+        let job = self.jobs.get_mut(id);
         let Some((reason, reported)) = job.and_then(|job| job.detail().quarantine.as_mut()) else {
             return;
         };
@@ -308,7 +247,7 @@ impl Worker {
     }
 
     pub(super) fn quarantine(&mut self, io: &mut Io, id: JobId, reason: String) {
-        if let Some(job) = self.jobs.get_mut(&id) {
+        if let Some(job) = self.jobs.get_mut(id) {
             job.detail().quarantine = Some((reason, None));
             self.apply(io, id, Input::Quarantine);
         }
@@ -317,8 +256,8 @@ impl Worker {
     /// Tries a quarantined job again, if its record is readable.
     pub(super) fn release(&mut self, io: &mut Io, id: JobId) {
         let is_releasable =
-            |job: &&mut Box<Job>| job.state == State::Quarantined && !job.is_unreadable();
-        if let Some(job) = self.jobs.get_mut(&id).filter(is_releasable) {
+            |job: &&mut Job| job.state == State::Quarantined && !job.is_unreadable();
+        if let Some(job) = self.jobs.get_mut(id).filter(is_releasable) {
             job.set_starts(0);
             self.store_header(id);
             self.apply(io, id, Input::Release);
