@@ -7,16 +7,15 @@ mod admission;
 mod attempt;
 mod attempts;
 mod control;
-mod expiry;
 mod job;
-mod oversized;
+mod outcomes;
 mod persistence;
 mod reports;
-mod retention;
 mod runs;
 mod sharing;
 mod slots;
 mod state;
+mod store;
 mod suspects;
 mod table;
 mod transition;
@@ -30,24 +29,26 @@ use nacp_proto::{AppId, Text};
 
 use crate::clock::WallClock;
 use crate::config::Config;
+use crate::effect::Change;
 use crate::failure::{self, Failure};
 use crate::ids::{HandlerId, JobId, ReaderId, RunId};
-use crate::io::{Alarm, Io};
-use crate::journal::Journal;
+use crate::io::Io;
 use crate::mailbox::Interrupted;
 use crate::owner::controls::Controls;
 use crate::owner::readers::Readers;
 use crate::stream::Streaming;
-use crate::uptime::{Ledger, Uptime};
 use attempts::Hubs;
-use job::Job;
-use retention::Retention;
+use outcomes::Outcomes;
 use runs::Run;
 pub use sharing::SharedSlots;
 use slots::Slots;
 use state::{Input, State};
+use store::Store;
 use suspects::{Suspects, is_crashing};
 use table::JobTable;
+
+/// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
+const MAX_CLOCK_STEP: u64 = 10_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -61,7 +62,6 @@ enum Phase {
 
 #[derive(Debug)]
 pub(crate) struct Worker {
-    config: Config,
     phase: Phase,
     clock: WallClock,
     jobs: JobTable,
@@ -73,26 +73,17 @@ pub(crate) struct Worker {
     readers: Readers,
     controls: Controls,
     hubs: Hubs,
-    retention: Retention,
-    retention_alarm: Alarm,
-    uptime: Uptime,
-    uptime_alarm: Alarm,
-    /// Whether the store may hold a ledger.
-    has_ledger: bool,
-    journal: Option<Journal>,
+    outcomes: Outcomes,
+    store: Store,
     idle_waiters: Vec<Token>,
 }
 
 impl Worker {
     pub(crate) fn new(config: Config, now: Instant, unix: Duration) -> Self {
         Self {
-            uptime: Uptime::new(now, config.keep_results, Ledger::default(), []),
-            uptime_alarm: Alarm::default(),
-            has_ledger: false,
-            jobs: JobTable::new(&config),
-            config,
             phase: Phase::Serving,
             clock: WallClock::new(now, unix),
+            jobs: JobTable::new(&config),
             slots: Slots::default(),
             suspects: Suspects::default(),
             runs: BTreeMap::new(),
@@ -100,9 +91,8 @@ impl Worker {
             readers: Readers::default(),
             controls: Controls::default(),
             hubs: Hubs::default(),
-            retention: Retention::default(),
-            retention_alarm: Alarm::default(),
-            journal: None,
+            outcomes: Outcomes::new(&config, now),
+            store: Store::default(),
             idle_waiters: Vec::new(),
         }
     }
@@ -142,10 +132,6 @@ impl Worker {
         self.slots.streaming(handler)
     }
 
-    fn is_stored(&self, job: &Job) -> bool {
-        job.is_storable() && self.journal.is_some()
-    }
-
     pub(crate) fn is_draining(&self) -> bool {
         self.phase != Phase::Serving
     }
@@ -154,7 +140,42 @@ impl Worker {
         if self.phase == Phase::Abandoned {
             return Some("a write failed during shutdown");
         }
-        self.journal.as_ref()?.error()
+        self.store.error()
+    }
+
+    /// Starts a write if one is due.
+    pub(crate) fn flush(&mut self, io: &mut Io) {
+        self.store.flush(io, self.phase == Phase::Serving);
+    }
+
+    pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
+        self.store.flush_early()
+    }
+
+    pub(crate) fn handle_store_retry(&mut self) {
+        self.store.end_backoff();
+    }
+
+    pub(crate) fn expire(&mut self, io: &mut Io) {
+        self.outcomes.expire(io, &self.jobs, &mut self.store);
+    }
+
+    pub(crate) fn handle_reported(&mut self, id: JobId) {
+        self.outcomes
+            .handle_reported(id, &self.jobs, &mut self.store);
+    }
+
+    pub(crate) fn save_uptime(&mut self, io: &mut Io) {
+        self.outcomes.save_uptime(io, &mut self.store);
+    }
+
+    pub(crate) fn set_wall_clock(&mut self, io: &Io, unix: Duration) {
+        let clock = WallClock::new(io.now, unix);
+        if clock.micros(io.now).abs_diff(self.clock.micros(io.now)) > MAX_CLOCK_STEP {
+            self.clock = clock;
+            self.outcomes
+                .handle_clock_step(&clock, &self.jobs, &mut self.store);
+        }
     }
 
     /// Does the work that the inputs since the last call have made possible.
@@ -205,7 +226,7 @@ impl Worker {
         };
         for reader in self.readers.ids(id) {
             self.readers
-                .set_status(reader, job.status(self.journal.is_some()));
+                .set_status(reader, job.status(self.store.is_open()));
         }
     }
 
@@ -291,7 +312,7 @@ impl Worker {
         self.close();
         for id in self
             .jobs
-            .select(&|job| self.is_stored(job) || job.attempt().is_some())
+            .select(&|job| self.store.holds(job) || job.attempt().is_some())
         {
             self.apply(io, id, Input::Suspend);
         }
@@ -301,10 +322,9 @@ impl Worker {
     /// Starts no more jobs, and refuses those that have neither started nor been stored.
     pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
         self.close();
-        for id in self
-            .jobs
-            .select(&|job| !self.is_stored(job) && matches!(job.state, State::Queued | State::Held))
-        {
+        for id in self.jobs.select(&|job| {
+            !self.store.holds(job) && matches!(job.state, State::Queued | State::Held)
+        }) {
             self.discard(io, id, shutting_down().rejected());
         }
     }
@@ -333,9 +353,7 @@ impl Worker {
 
     fn is_idle(&self) -> bool {
         let is_awaited = |run: &Run| !self.has_terminated() || run.outlives_node;
-        self.hubs.is_idle()
-            && self.journal.as_ref().is_none_or(Journal::is_idle)
-            && !self.runs.values().any(is_awaited)
+        self.hubs.is_idle() && self.store.is_idle() && !self.runs.values().any(is_awaited)
     }
 }
 

@@ -11,12 +11,10 @@ use super::{Phase, Worker, shutting_down};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, JobKey};
-use crate::io::{Io, Purpose, after};
+use crate::io::{Io, after};
 use crate::owner::access;
 use crate::owner::admission::{self, Admission, Found};
 use crate::owner::keyed::Keyed;
-use crate::owner::readers::Ending;
-use crate::record::Verdict;
 use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached};
 
 /// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
@@ -58,7 +56,7 @@ impl Worker {
             let key = access::scoped(io, app, name.clone(), key.clone());
             match self.jobs.find(&key).and_then(|id| self.jobs.get(id)) {
                 Some(job) => job.handler.is_some(),
-                None => self.retention.find(&key).is_some(),
+                None => self.outcomes.contains(&key),
             }
         })
     }
@@ -117,15 +115,9 @@ impl Worker {
         request: &Requested,
         keyed: Keyed,
     ) -> Result<(), Answer> {
-        let has_run = self.retention.has_discarded(&keyed.submission);
         let found = match self.jobs.find(&keyed.key) {
             Some(id) => Found::Unfinished(id, self.jobs.get(id).and_then(|job| job.digest)),
-            None => match self.retention.find(&keyed.key) {
-                Some(outcome) => {
-                    Found::Finished(outcome.id, outcome.as_previous(&keyed, io.now, has_run))
-                }
-                None => Found::Nothing { has_run },
-            },
+            None => self.outcomes.find(&keyed, io.now),
         };
         let allows = |action| self.may(io, &request.from, action, &keyed.key);
         match admission::decide(&keyed, found, allows)? {
@@ -136,13 +128,7 @@ impl Worker {
     }
 
     fn read_outcome(&mut self, io: &mut Io, id: JobId, request: &Requested) -> Result<(), Answer> {
-        let outcome = self.retention.get(id).ok_or_else(failure::expired)?;
-        let summary = &outcome.record.summary;
-        let ending = Ending {
-            answer: outcome.answer(),
-            parts: summary.parts,
-            reports: (summary.verdict != Verdict::Succeeded).then_some(Purpose::Report(id)),
-        };
+        let ending = self.outcomes.ending(id).ok_or_else(failure::expired)?;
         let reader = self.readers.attach(io, id, request, Some(true));
         self.readers.end(reader, ending);
         Ok(())
@@ -199,16 +185,13 @@ impl Worker {
             .jobs
             .record(io, &self.clock, request, keyed.argument.clone());
         record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
-        if let Some(failed) = self.retention.find(&keyed.key)
-            && keyed.mode == Some(Mode::Resume)
-            && !keyed.differs_from(failed.record.summary.digest)
-        {
-            record.checkpoint.clone_from(&failed.record.checkpoint);
-            record.header.parts = failed.record.summary.checkpoint_parts;
-        }
+        self.outcomes.resume(&keyed, &mut record);
         let job = Job::keyed(keyed.key, keyed.digest, record);
         let id = self.insert_requested(io, request, job);
-        self.store_new(io, id);
+        match self.jobs.get_mut(id) {
+            Some(job) if self.store.is_open() => self.store.save_new(id, job),
+            _ => self.accept(io, id),
+        }
         match keyed.mode {
             Some(Mode::Abort) => self.signal(io, id, &request.from, Signal::Abort),
             _ => self.apply(io, id, Input::Enqueue),
@@ -230,7 +213,7 @@ impl Worker {
         }
         let owner = active
             .map(|job| &job.header.from)
-            .or_else(|| self.retention.find(key)?.record.summary.from.as_ref());
+            .or_else(|| self.outcomes.owner(key));
         access::allows_by_key(io, app, action, key, owner)
     }
 
@@ -242,7 +225,7 @@ impl Worker {
                 .rejected());
         }
         // A draining worker still stores a job for its next start.
-        if self.phase != Phase::Serving && self.journal.is_none() {
+        if self.phase != Phase::Serving && !self.store.is_open() {
             return Err(shutting_down().rejected());
         }
         self.jobs.check_limits(&request.from)
@@ -271,17 +254,12 @@ impl Worker {
     pub(crate) fn locate(&self, io: &Io, app: &AppId, Locate { name, keys }: Locate) -> Located {
         let holding = |key| {
             let key = access::scoped(io, app, name.clone(), key);
-            match self.retention.find(&key) {
-                _ if !self.may(io, app, JobAction::Watch, &key) => Holding::Unknown,
-                _ if self.jobs.find(&key).is_some() => Holding::Active,
-                Some(outcome)
-                    if outcome.record.summary.verdict == Verdict::Succeeded
-                        && io.now < outcome.fresh_until =>
-                {
-                    Holding::Succeeded
-                }
-                Some(_) => Holding::Ended,
-                None => Holding::Unknown,
+            if !self.may(io, app, JobAction::Watch, &key) {
+                Holding::Unknown
+            } else if self.jobs.find(&key).is_some() {
+                Holding::Active
+            } else {
+                self.outcomes.locate(&key, io.now)
             }
         };
         Located {

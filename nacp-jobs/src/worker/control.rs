@@ -9,11 +9,10 @@ use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, RunId};
 use crate::io::{Io, Timer};
-use crate::journal::Waiter;
 use crate::mailbox::Mailbox;
 use crate::owner::access;
 use crate::owner::controls::{Operator, PendingControl};
-use crate::record::{ABORTED, Field};
+use crate::record::Field;
 use crate::status::JobInfo;
 use crate::wire::Control;
 
@@ -84,9 +83,7 @@ impl Worker {
             charge,
         });
         if is_abort {
-            job.header.starts = ABORTED;
-            self.store_header(id);
-            self.store(id, |journal, _, _| journal.wait(id, Waiter::Abort));
+            self.store.set_aborted(id, job);
             self.apply(io, id, Input::Abort);
             self.discard_oversized(io, id);
         } else if let Some(wants_pause) = wants_pause {
@@ -99,16 +96,49 @@ impl Worker {
             return;
         };
         let is_starting = job.state == State::Starting;
-        if std::mem::replace(&mut job.wants_pause, wants_pause) != wants_pause {
-            self.store(id, |journal, key, _| {
-                journal.set(key, Field::Paused, wants_pause.then(Payload::empty))
-            });
-        }
+        self.store.set_paused(job, wants_pause);
         if !wants_pause {
             self.release(io, id);
             self.apply(io, id, Input::Resume);
         } else if is_starting {
             self.apply(io, id, Input::Pause);
+        }
+    }
+
+    /// Discards the values of an aborted job that a failing store may have no room for (specification, 15.4.8).
+    ///
+    /// Call it when a job has been aborted and when a write has failed, since either may come first.
+    pub(super) fn discard_oversized(&mut self, io: &mut Io, id: JobId) {
+        let job = self.jobs.get(id);
+        let Some(job) = job.filter(|job| job.is_aborted() || job.is_abort_deferred) else {
+            return;
+        };
+        let blocks = |field| self.store.is_blocked_by(job, field);
+        if job.state == State::Committing {
+            if blocks(Field::Result) {
+                self.replace_outcome(io, id);
+            }
+        } else if blocks(Field::Checkpoint) || blocks(Field::Progress) {
+            // An aborted job never resumes.
+            self.store.discard_checkpoint(io, id, job);
+        }
+    }
+
+    /// Ends a job as aborted, in place of an outcome that no caller has seen.
+    fn replace_outcome(&mut self, io: &mut Io, id: JobId) {
+        let Some(job) = self.jobs.get_mut(id) else {
+            return;
+        };
+        tracing::warn!(job = %job.name, key = job.key.as_deref(), "discarding the result of an aborted job, which cannot be stored");
+        job.detail().answer = None;
+        if let Some(token) = job.detail().on_response.take() {
+            io.settle(token, Err(Undelivered::Discarded));
+        }
+        if job.is_aborted() {
+            self.apply(io, id, Input::Abort);
+        } else {
+            let app = io.node.app_id().clone();
+            self.signal(io, id, &app, Signal::Abort);
         }
     }
 

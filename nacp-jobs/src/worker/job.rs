@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use nacp_link::{Answer, JobAccess, JobAction, Token, Wish};
-use nacp_proto::{AppId, Charge, Payload, Text};
+use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Text};
 
 use super::attempt::Attempt;
 use super::state::State;
@@ -13,7 +13,7 @@ use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::owner::access;
 use crate::owner::readers::Readers;
-use crate::record::{ABORTED, Finished, Header, Unfinished, Verdict};
+use crate::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
 use crate::wire::{Opening, Status};
 
 /// Larger payloads have a receive buffer of their own.
@@ -108,6 +108,28 @@ impl Job {
             scope: key.scope,
             ..Self::new(key.name, Some(key.key), digest, record)
         }
+    }
+
+    /// Stands in for an unreadable record, so that the job can be listed and aborted. It is never stored.
+    pub(super) fn unreadable(io: &mut Io, key: JobKey, since: u64) -> Self {
+        let header = Header {
+            format: FORMAT,
+            from: io.node.app_id().clone(),
+            id: MessageId::sequenced(io.next_id(), since),
+            since,
+            starts: 0,
+            headers: Headers::default(),
+            parts: 0,
+            submission: None,
+        };
+        let record = Unfinished {
+            header,
+            argument: Payload::empty(),
+            checkpoint: None,
+            progress: None,
+            is_paused: false,
+        };
+        Self::keyed(key, None, record)
     }
 
     pub(super) fn detail(&mut self) -> &mut Detail {

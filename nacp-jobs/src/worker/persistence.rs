@@ -3,28 +3,26 @@
 use std::time::Duration;
 
 use nacp_link::Undelivered;
-use nacp_proto::{Headers, MessageId, Payload};
 
 use super::job::Job;
 use super::state::{Input, State};
 use super::suspects::{MAX_STARTS, is_crashing, triage};
 use super::{Phase, Worker};
 use crate::digest::Digest;
-use crate::effect::{Change, Effect};
 use crate::failure::Failure;
 use crate::ids::{JobId, JobKey};
-use crate::io::{Io, Timer};
-use crate::journal::{Journal, Waiter};
-use crate::record::{self, FORMAT, Field, Finished, Header, Record, Unfinished};
-use crate::wire::encode;
+use crate::io::Io;
+use crate::journal::Waiter;
+use crate::record::{self, FORMAT, Record, Unfinished};
 
 impl Worker {
     /// Takes over the contents of a store. Returns whether any job is unfinished.
     pub(crate) fn restore(&mut self, io: &mut Io, mut entries: Vec<(Vec<u8>, Vec<u8>)>) -> bool {
-        self.journal = Some(Journal::default());
+        self.store.open();
         let ledger = record::take_ledger(&mut entries);
         let (has_ledger, records) = (ledger.is_some(), record::read(entries));
-        self.restore_uptime(io, ledger.unwrap_or_default(), &records);
+        self.outcomes
+            .restore_uptime(io, ledger.unwrap_or_default(), &records);
         for (key, record) in records {
             match record {
                 Record::Unfinished(record) => self.restore_job(io, key, record),
@@ -33,16 +31,19 @@ impl Worker {
                         .summary
                         .until
                         .saturating_sub(self.clock.micros(io.now));
-                    self.retain(io, key, record, Duration::from_micros(left));
+                    let fresh = Duration::from_micros(left);
+                    self.outcomes
+                        .retain(io, key, record, fresh, &self.jobs, &mut self.store);
                 }
                 Record::Unreadable(reason) => {
-                    let job = Job::keyed(key, None, self.placeholder(io));
+                    let job = Job::unreadable(io, key, self.clock.micros(io.now));
                     let id = self.jobs.insert(io, job);
                     self.quarantine(io, id, reason);
                 }
             }
         }
-        self.count_uptime(io, has_ledger);
+        self.outcomes
+            .count_uptime(io, has_ledger, &self.jobs, &mut self.store);
         self.resume_restored(io);
         for (_, job) in self
             .jobs
@@ -72,27 +73,6 @@ impl Worker {
         }
     }
 
-    /// Stands in for an unreadable record, so that the job can be listed and aborted. It is never stored.
-    fn placeholder(&self, io: &mut Io) -> Unfinished {
-        let header = Header {
-            format: FORMAT,
-            from: io.node.app_id().clone(),
-            id: MessageId::sequenced(io.next_id(), self.clock.micros(io.now)),
-            since: self.clock.micros(io.now),
-            starts: 0,
-            headers: Headers::default(),
-            parts: 0,
-            submission: None,
-        };
-        Unfinished {
-            header,
-            argument: Payload::empty(),
-            checkpoint: None,
-            progress: None,
-            is_paused: false,
-        }
-    }
-
     /// Queues the restored jobs that have a handler now.
     pub(super) fn resume_restored(&mut self, io: &mut Io) {
         let jobs = self.jobs.iter();
@@ -104,97 +84,20 @@ impl Worker {
         }
     }
 
-    /// Runs `write` if the job is stored.
-    pub(super) fn store(&mut self, id: JobId, write: impl FnOnce(&mut Journal, &JobKey, &mut Job)) {
-        if let Some(journal) = &mut self.journal
-            && let Some(job) = self.jobs.get_mut(id)
-            && job.is_storable()
-            && let Some(key) = job.job_key()
-        {
-            write(journal, &key, job);
-        }
-    }
-
-    pub(super) fn store_header(&mut self, id: JobId) {
-        self.store(id, |journal, key, job| {
-            journal.set(key, Field::Header, Some(encode(&job.header)))
-        });
-    }
-
-    pub(super) fn store_new(&mut self, io: &mut Io, id: JobId) {
-        if self.journal.is_none() {
-            return self.accept(io, id);
-        }
-        self.store(id, |journal, key, job| {
-            job.is_accepted = false;
-            journal.delete(key);
-            journal.set(key, Field::Argument, Some(job.argument.clone()));
-            if let Some(checkpoint) = job.checkpoint() {
-                journal.set(key, Field::Checkpoint, Some(checkpoint.clone()));
-            }
-            journal.wait(id, Waiter::Accept);
-        });
-        self.store_header(id);
-    }
-
     /// Only an accepted job replaces the previous outcome of its key.
-    fn accept(&mut self, io: &mut Io, id: JobId) {
+    pub(super) fn accept(&mut self, io: &mut Io, id: JobId) {
         let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         job.is_accepted = true;
-        if let Some(replaced) = job.job_key().and_then(|key| self.retention.find(&key)) {
-            self.retention.remove(replaced.id);
-            self.expire(io);
+        if let Some(key) = job.job_key() {
+            self.outcomes
+                .remove_replaced(io, &key, &self.jobs, &mut self.store);
         }
-    }
-
-    pub(super) fn store_outcome(&mut self, id: JobId) {
-        self.store(id, |journal, key, job| {
-            if job.is_unreadable() {
-                journal.delete_unknown(key);
-            }
-            if let Some(outcome) = &job.detail().outcome {
-                write_outcome(journal, key, outcome);
-            }
-        });
-    }
-
-    /// Deletes a discarded job, and puts back the outcome that it would have replaced.
-    pub(super) fn store_discarded(&mut self, key: &JobKey) {
-        match (&mut self.journal, self.retention.find(key)) {
-            (Some(journal), Some(outcome)) => write_outcome(journal, key, &outcome.record),
-            (Some(journal), None) => journal.delete(key),
-            (None, _) => {}
-        }
-    }
-
-    /// Starts a write if one is due.
-    pub(crate) fn flush(&mut self, io: &mut Io) {
-        let Some(journal) = &mut self.journal else {
-            return;
-        };
-        let only_accepts = |waiters: &[_]| !waiters.is_empty() && !journal.is_urgent();
-        let lingers = self.phase == Phase::Serving && journal.lingers(io, only_accepts);
-        if !lingers && let Some(changes) = journal.flush() {
-            io.emit(Effect::Write(changes));
-        }
-    }
-
-    pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
-        self.journal
-            .as_mut()
-            .filter(|journal| journal.is_urgent())?
-            .flush_early()
     }
 
     pub(crate) fn handle_committed(&mut self, io: &mut Io) {
-        for (id, waiter) in self
-            .journal
-            .as_mut()
-            .map(Journal::committed)
-            .unwrap_or_default()
-        {
+        for (id, waiter) in self.store.handle_committed() {
             match (waiter, self.jobs.get_mut(id)) {
                 (Waiter::Checkpoint(token), _) => {
                     io.settle(token, Ok(()));
@@ -203,10 +106,8 @@ impl Worker {
                 (Waiter::Accept, _) => self.accept(io, id),
                 (Waiter::Abort, Some(job)) => job.is_abort_committed = true,
                 (Waiter::Advance(step), Some(job)) if job.step == step => {
-                    if job.state == State::Starting
-                        && let Some(journal) = &mut self.journal
-                    {
-                        journal.note_start(io.now);
+                    if job.state == State::Starting {
+                        self.store.note_start(io.now);
                     }
                     self.apply(io, id, Input::Committed)
                 }
@@ -217,13 +118,10 @@ impl Worker {
     }
 
     pub(crate) fn handle_write_failed(&mut self, io: &mut Io, error: &str) {
-        let waiters = self
-            .journal
-            .as_mut()
-            .map(|journal| journal.failed(io, error, Some(Timer::StoreRetry)));
-        let waiters = waiters.unwrap_or_default();
+        let waiters = self.store.handle_failed(io, error);
         for &(id, waiter) in &waiters {
-            let state = self.jobs.get(id).map(|job| job.state);
+            let job = self.jobs.get(id);
+            let state = job.map(|job| job.state);
             match waiter {
                 Waiter::Accept => {
                     let failure = Failure::new(format!("the job cannot be stored: {error}"));
@@ -236,7 +134,9 @@ impl Worker {
                     io.settle(token, Err(Undelivered::SendFailed));
                 }
                 Waiter::Abort | Waiter::Advance(_) | Waiter::Checkpoint(_) => {
-                    self.store(id, |journal, _, _| journal.wait(id, waiter));
+                    if let Some(job) = job {
+                        self.store.wait(id, job, waiter);
+                    }
                 }
             }
         }
@@ -244,27 +144,10 @@ impl Worker {
             self.discard_oversized(io, id);
         }
         if self.phase == Phase::Terminated {
-            self.abandon_store(io);
+            // This leaves the store as a crash would have. Later changes would be incomplete without those that are dropped.
+            self.store.close();
+            self.jobs.abandon(io);
+            self.phase = Phase::Abandoned;
         }
     }
-
-    /// Leaves the store as a crash would have. Later changes would be incomplete without those that are dropped.
-    fn abandon_store(&mut self, io: &mut Io) {
-        self.journal = None;
-        self.jobs.abandon(io);
-        self.phase = Phase::Abandoned;
-    }
-
-    pub(crate) fn handle_store_retry(&mut self) {
-        if let Some(journal) = &mut self.journal {
-            journal.end_backoff();
-        }
-    }
-}
-
-fn write_outcome(journal: &mut Journal, key: &JobKey, outcome: &Finished) {
-    journal.delete(key);
-    journal.set(key, Field::Summary, Some(encode(&outcome.summary)));
-    journal.set(key, Field::Result, Some(outcome.payload.clone()));
-    journal.set(key, Field::Checkpoint, outcome.checkpoint.clone());
 }

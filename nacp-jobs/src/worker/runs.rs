@@ -12,10 +12,8 @@ use crate::effect::{Effect, Start};
 use crate::failure::{self, Failure};
 use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::{Io, Purpose};
-use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
 use crate::owner::readers::{Item, Receipt};
-use crate::record::Field;
 
 /// One execution of a handler. It holds a slot until it returns, even if it has responded early.
 #[derive(Debug)]
@@ -60,7 +58,7 @@ impl Worker {
         let state = Run {
             job: id,
             handler,
-            outlives_node: is_limited || (job.key.is_some() && self.journal.is_some()),
+            outlives_node: is_limited || (job.key.is_some() && self.store.is_open()),
             interrupted: None,
             decode_error: None,
             current: None,
@@ -279,15 +277,9 @@ impl Worker {
         if self.jobs.get(id).is_some_and(|job| job.attempt().is_some()) {
             return self.report_checkpoint(io, id, token);
         }
-        if self.journal.is_none() {
-            return io.settle(token, Ok(()));
+        if let Some(job) = self.jobs.get(id) {
+            self.store.save_checkpoint(io, id, job, token);
         }
-        self.store_header(id);
-        self.store(id, |journal, key, job| {
-            journal.set(key, Field::Checkpoint, job.checkpoint().cloned());
-            journal.set(key, Field::Progress, job.progress().cloned());
-            journal.wait(id, Waiter::Checkpoint(token));
-        });
     }
 
     pub(crate) fn pause_point(&mut self, io: &mut Io, run: RunId) {
@@ -344,8 +336,7 @@ impl Worker {
         if let Some(reason) =
             decode_error.filter(|_| job.is_restored && job.state.on(Input::Quarantine).is_some())
         {
-            job.set_starts(0);
-            self.store_header(id);
+            self.store.reset_starts(job);
             return self.quarantine(io, id, reason);
         }
         if job.state.on(Input::Fail) == Some(State::Committing) {

@@ -9,11 +9,9 @@ use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
 use crate::io::{Io, Purpose};
-use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
 use crate::owner::readers::Ending;
-use crate::record::{FORMAT, Finished, Summary, Verdict};
-use crate::wire::detached;
+use crate::record::Verdict;
 
 impl Worker {
     /// Applies an input and those that follow from it at once. This is the only place where a job's state changes.
@@ -94,13 +92,12 @@ impl Worker {
                 if job.wants_pause {
                     return Some(Input::Pause);
                 }
-                self.store_header(id);
-                self.await_commit(id)
+                self.store.save_header(job);
+                self.store.await_commit(id, job)
             }
             State::Held | State::Paused | State::Suspended => {
                 // Neither a pause nor a graceful stop is evidence of a crash.
-                job.set_starts(0);
-                self.store_header(id);
+                self.store.reset_starts(job);
                 None
             }
             State::Running if from == State::Starting => {
@@ -135,15 +132,6 @@ impl Worker {
         }
     }
 
-    fn await_commit(&mut self, id: JobId) -> Option<Input> {
-        let job = self.jobs.get(id)?;
-        let Some(journal) = self.journal.as_mut().filter(|_| job.is_storable()) else {
-            return Some(Input::Committed);
-        };
-        journal.wait(id, Waiter::Advance(job.step));
-        None
-    }
-
     fn enter_committing(&mut self, io: &mut Io, id: JobId, from: State) -> Option<Input> {
         let job = self.jobs.get_mut(id)?;
         if !from.has_run() {
@@ -165,15 +153,14 @@ impl Worker {
             return None;
         }
         if job.key.is_some() {
-            let until = self.clock.micros(io.after(self.config.keep_results));
-            let mut outcome = outcome(job, &answer, verdict, until, self.uptime.boot);
+            let mut outcome = self.outcomes.record(io, &self.clock, job, &answer);
             // Its callers have not learned of an abort that a crash interrupted.
             outcome.summary.is_reported &=
                 from.has_run() || from == State::Committing || !job.is_abort_committed;
             job.detail().outcome = Some(Box::new(outcome));
-            self.store_outcome(id);
+            self.store.save_outcome(job);
         }
-        self.await_commit(id)
+        self.store.await_commit(id, job)
     }
 
     /// Removes a job and responds to its readers.
@@ -199,7 +186,10 @@ impl Worker {
         match (key, detail.outcome.filter(|_| has_outcome)) {
             (Some(key), Some(outcome)) => {
                 let (parts, is_failure) = (outcome.summary.parts, answer.result().is_none());
-                let retained = self.retain(io, key, *outcome, self.config.keep_results);
+                let fresh = self.outcomes.period();
+                let retained =
+                    self.outcomes
+                        .retain(io, key, *outcome, fresh, &self.jobs, &mut self.store);
                 let ending = Ending {
                     answer,
                     parts,
@@ -211,7 +201,7 @@ impl Worker {
             }
             (key, _) => {
                 if let Some(key) = key {
-                    self.store_discarded(&key);
+                    self.outcomes.revert(&key, &mut self.store);
                 }
                 for reader in self.readers.ids(id) {
                     self.readers
@@ -258,8 +248,7 @@ impl Worker {
         let is_releasable =
             |job: &&mut Job| job.state == State::Quarantined && !job.is_unreadable();
         if let Some(job) = self.jobs.get_mut(id).filter(is_releasable) {
-            job.set_starts(0);
-            self.store_header(id);
+            self.store.reset_starts(job);
             self.apply(io, id, Input::Release);
         }
     }
@@ -273,30 +262,5 @@ fn log_failure(job: &Job, answer: &Answer) {
         tracing::info!(job = %job.name, key, attempt, reason = error, "job handed back");
     } else {
         tracing::warn!(job = %job.name, key, attempt, why = answer.why(), error, "job failed");
-    }
-}
-
-fn outcome(job: &mut Job, answer: &Answer, verdict: Verdict, until: u64, boot: u32) -> Finished {
-    let marked = job.header.submission.as_deref().cloned();
-    Finished {
-        summary: Summary {
-            format: FORMAT,
-            verdict,
-            why: answer.why().map(Into::into),
-            digest: job.digest,
-            from: Some(job.header.from.clone()),
-            submission: marked.or_else(|| Some((job.header.id.clone(), 0))),
-            until,
-            is_reported: verdict == Verdict::Aborted,
-            parts: job.detail().next_part,
-            checkpoint_parts: job.header.parts,
-            boot,
-        },
-        payload: detached(answer.payload()),
-        checkpoint: job
-            .detail()
-            .checkpoint
-            .take()
-            .filter(|_| verdict == Verdict::Failed),
     }
 }

@@ -7,13 +7,14 @@ use hashbrown::HashSet;
 use nacp_link::Answer;
 use nacp_proto::{AppId, Payload};
 
-use crate::config::Config;
 use crate::ids::{JobId, JobKey};
+use crate::io::Purpose;
 use crate::owner::admission::Previous;
 use crate::owner::index::KeyIndex;
 use crate::owner::keyed::Keyed;
+use crate::owner::readers::Ending;
 use crate::owner::shares::Shares;
-use crate::record::{Finished, SubmissionId};
+use crate::record::{Finished, SubmissionId, Verdict};
 
 /// Submissions remembered after their outcomes have been discarded.
 const TOMBSTONES: usize = 16_384;
@@ -31,11 +32,20 @@ pub(super) struct Retained {
 }
 
 impl Retained {
-    pub(super) fn answer(&self) -> Answer {
+    fn answer(&self) -> Answer {
         let payload = self.record.payload.clone();
         match &self.record.summary.why {
             Some(why) => Answer::not_ok(why.clone(), payload),
             None => Answer::ok(payload),
+        }
+    }
+
+    pub(super) fn ending(&self) -> Ending {
+        let summary = &self.record.summary;
+        Ending {
+            answer: self.answer(),
+            parts: summary.parts,
+            reports: (summary.verdict != Verdict::Succeeded).then_some(Purpose::Report(self.id)),
         }
     }
 
@@ -119,8 +129,11 @@ impl Retention {
     }
 
     /// Returns the outcome to evict next, and the limit that requires it.
-    pub(super) fn excess(&self, config: &Config) -> Option<(JobId, &'static str)> {
-        self.shares
-            .excess(config.max_results, config.max_result_bytes as u64)
+    pub(super) fn excess(
+        &self,
+        max_count: usize,
+        max_bytes: usize,
+    ) -> Option<(JobId, &'static str)> {
+        self.shares.excess(max_count, max_bytes as u64)
     }
 }
