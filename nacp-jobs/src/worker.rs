@@ -7,10 +7,12 @@ mod admission;
 mod attempt;
 mod attempts;
 mod control;
+mod handlers;
+mod hubs;
 mod job;
+mod lifecycle;
 mod outcomes;
 mod persistence;
-mod reports;
 mod runs;
 mod sharing;
 mod slots;
@@ -21,7 +23,6 @@ mod table;
 mod transition;
 mod unsent_log;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered};
@@ -30,16 +31,17 @@ use nacp_proto::{AppId, Text};
 use crate::clock::WallClock;
 use crate::config::Config;
 use crate::effect::Change;
-use crate::failure::{self, Failure};
-use crate::ids::{HandlerId, JobId, ReaderId, RunId};
+use crate::failure;
+use crate::ids::{HandlerId, JobId, ReaderId};
 use crate::io::Io;
 use crate::mailbox::Interrupted;
 use crate::owner::controls::Controls;
 use crate::owner::readers::Readers;
 use crate::stream::Streaming;
-use attempts::Hubs;
+use hubs::Hubs;
+use lifecycle::{Lifecycle, shutting_down};
 use outcomes::Outcomes;
-use runs::Run;
+use runs::Runs;
 pub use sharing::SharedSlots;
 use slots::Slots;
 use state::{Input, State};
@@ -50,50 +52,35 @@ use table::JobTable;
 /// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
 const MAX_CLOCK_STEP: u64 = 10_000_000;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Serving,
-    /// No more jobs start.
-    Draining,
-    Terminated,
-    /// Terminated, and a write has failed since.
-    Abandoned,
-}
-
 #[derive(Debug)]
 pub(crate) struct Worker {
-    phase: Phase,
+    lifecycle: Lifecycle,
     clock: WallClock,
     jobs: JobTable,
     slots: Slots,
     suspects: Suspects,
-    runs: BTreeMap<RunId, Run>,
-    /// Runs that wait for a reader.
-    streaming: BTreeSet<RunId>,
+    runs: Runs,
     readers: Readers,
     controls: Controls,
     hubs: Hubs,
     outcomes: Outcomes,
     store: Store,
-    idle_waiters: Vec<Token>,
 }
 
 impl Worker {
     pub(crate) fn new(config: Config, now: Instant, unix: Duration) -> Self {
         Self {
-            phase: Phase::Serving,
+            lifecycle: Lifecycle::default(),
             clock: WallClock::new(now, unix),
             jobs: JobTable::new(&config),
             slots: Slots::default(),
             suspects: Suspects::default(),
-            runs: BTreeMap::new(),
-            streaming: BTreeSet::new(),
+            runs: Runs::default(),
             readers: Readers::default(),
             controls: Controls::default(),
             hubs: Hubs::default(),
             outcomes: Outcomes::new(&config, now),
             store: Store::default(),
-            idle_waiters: Vec::new(),
         }
     }
 
@@ -133,11 +120,11 @@ impl Worker {
     }
 
     pub(crate) fn is_draining(&self) -> bool {
-        self.phase != Phase::Serving
+        !self.lifecycle.is_serving()
     }
 
     pub(crate) fn store_error(&self) -> Option<&str> {
-        if self.phase == Phase::Abandoned {
+        if self.lifecycle.is_abandoned() {
             return Some("a write failed during shutdown");
         }
         self.store.error()
@@ -145,7 +132,7 @@ impl Worker {
 
     /// Starts a write if one is due.
     pub(crate) fn flush(&mut self, io: &mut Io) {
-        self.store.flush(io, self.phase == Phase::Serving);
+        self.store.flush(io, self.lifecycle.is_serving());
     }
 
     pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
@@ -185,21 +172,20 @@ impl Worker {
             self.refresh_positions(io, handler);
         }
         while let Some(receipt) = self.readers.poll(io) {
-            self.handle_receipt(io, receipt);
+            self.runs
+                .handle_receipt(io, receipt, &mut self.jobs, &mut self.readers);
         }
         self.flush(io);
     }
 
     pub(crate) fn notify_idle(&mut self, io: &mut Io) {
-        if !self.idle_waiters.is_empty() && self.is_idle() {
-            self.idle_waiters
-                .drain(..)
-                .for_each(|token| io.settle(token, Ok(())));
+        if self.lifecycle.has_idle_waiters() && self.is_idle() {
+            self.lifecycle.handle_idle(io);
         }
     }
 
     fn start_queued(&mut self, io: &mut Io, handler: HandlerId) {
-        while self.phase == Phase::Serving
+        while self.lifecycle.is_serving()
             && let Some(id) = self.slots.next_job(handler)
         {
             self.apply(io, id, Input::Slot);
@@ -238,9 +224,8 @@ impl Worker {
         if state == LinkState::Online {
             return self.readers.unblock(io, app);
         }
-        for run in self.streaming.clone() {
-            self.stream(io, run);
-        }
+        self.runs
+            .handle_offline(io, &mut self.jobs, &mut self.readers);
     }
 
     pub(crate) fn handle_status_settled(
@@ -287,7 +272,9 @@ impl Worker {
             return;
         };
         if let Some(run) = job.run() {
-            self.interrupt(io, run, Interrupted::Cancelled(reason));
+            let reason = Interrupted::Cancelled(reason);
+            self.runs
+                .interrupt(io, run, reason, &mut self.jobs, &mut self.readers);
         }
         self.apply(io, id, Input::Discard);
     }
@@ -302,9 +289,7 @@ impl Worker {
 
     /// Starts no more jobs.
     pub(crate) fn close(&mut self) {
-        if self.phase == Phase::Serving {
-            self.phase = Phase::Draining;
-        }
+        self.lifecycle.close();
     }
 
     /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
@@ -325,17 +310,18 @@ impl Worker {
         for id in self.jobs.select(&|job| {
             !self.store.holds(job) && matches!(job.state, State::Queued | State::Held)
         }) {
-            self.discard(io, id, shutting_down().rejected());
+            self.discard(io, id, shutting_down());
         }
     }
 
     pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
         self.drain(io);
-        self.phase = Phase::Terminated;
-        self.release_all_attempts(io);
-        for run in self.runs.keys().copied().collect::<Vec<_>>() {
-            self.interrupt(io, run, Interrupted::Cancelled(Undelivered::Terminated));
+        self.lifecycle.handle_terminated();
+        for id in self.hubs.take_all() {
+            self.give_up_attempt(io, id);
         }
+        self.runs
+            .handle_terminated(io, &mut self.jobs, &mut self.readers);
         for id in self.jobs.select(&|_| true) {
             self.complete_controls(io, id);
         }
@@ -344,19 +330,13 @@ impl Worker {
     }
 
     pub(crate) fn wait_idle(&mut self, token: Token) {
-        self.idle_waiters.push(token);
-    }
-
-    const fn has_terminated(&self) -> bool {
-        matches!(self.phase, Phase::Terminated | Phase::Abandoned)
+        self.lifecycle.wait_idle(token);
     }
 
     fn is_idle(&self) -> bool {
-        let is_awaited = |run: &Run| !self.has_terminated() || run.outlives_node;
-        self.hubs.is_idle() && self.store.is_idle() && !self.runs.values().any(is_awaited)
+        self.hubs.is_idle()
+            && self.store.is_idle()
+            && (self.runs.is_empty()
+                || (self.lifecycle.has_terminated() && !self.runs.any_outlives_node()))
     }
-}
-
-fn shutting_down() -> Failure {
-    Failure::new("the worker is shutting down and starts no more jobs").unavailable()
 }

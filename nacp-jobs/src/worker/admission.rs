@@ -5,9 +5,9 @@ use std::time::Duration;
 use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
+use super::Worker;
 use super::job::{Job, may_pin_buffer};
 use super::state::{Input, State};
-use super::{Phase, Worker, shutting_down};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, JobKey};
@@ -84,9 +84,7 @@ impl Worker {
         argument: Payload,
         opening: Option<Opening>,
     ) -> Result<(), Answer> {
-        if self.phase != Phase::Serving {
-            return Err(shutting_down().rejected());
-        }
+        self.lifecycle.check_serving()?;
         let mut job = Job::new(
             name,
             None,
@@ -152,10 +150,7 @@ impl Worker {
         if let Some(progress) = job.progress() {
             io.progress(&request.running, progress);
         }
-        if let Some(item) = job
-            .run()
-            .and_then(|run| self.runs.get(&run)?.current_part())
-        {
+        if let Some(item) = self.runs.current_part(job) {
             self.readers.offer(io, reader, item);
         }
         if keyed.mode == Some(Mode::Abort) {
@@ -225,8 +220,8 @@ impl Worker {
                 .rejected());
         }
         // A draining worker still stores a job for its next start.
-        if self.phase != Phase::Serving && !self.store.is_open() {
-            return Err(shutting_down().rejected());
+        if !self.store.is_open() {
+            self.lifecycle.check_serving()?;
         }
         self.jobs.check_limits(&request.from)
     }
@@ -263,7 +258,7 @@ impl Worker {
             }
         };
         Located {
-            is_accepting: self.phase == Phase::Serving && self.store_error().is_none(),
+            is_accepting: self.lifecycle.is_serving() && self.store_error().is_none(),
             jobs: keys
                 .into_iter()
                 .take(wire::MAX_LOCATE)

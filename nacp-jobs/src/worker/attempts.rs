@@ -1,42 +1,19 @@
 //! Jobs that run here for a hub, which stores them in place of this app (specification, 16.2 and 16.3).
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use hashbrown::HashMap;
-use nacp_link::{Answer, JobAction, Requested, Undelivered};
+use nacp_link::{Answer, JobAction, Requested, Settlement};
 use nacp_proto::{AppId, Payload, Text};
 
+use super::Worker;
 use super::attempt::Attempt;
 use super::job::Job;
-use super::state::{Input, State};
-use super::{Phase, Worker, shutting_down};
+use super::state::Input;
 use crate::digest::Digest;
 use crate::ids::JobId;
-use crate::io::{Alarm, Io, Timer};
+use crate::io::Io;
 use crate::owner::access;
 use crate::owner::keyed::check_key;
-use crate::wire::{Assignment, Held, Lease, Leased};
+use crate::wire::{Assignment, Lease, Leased};
 use crate::{argument, failure};
-
-/// The longest wait for a hub's next `NApp.lease`, which also bounds how long a departed hub is remembered.
-const MAX_SILENCE: Duration = Duration::from_secs(60);
-const MIN_SILENCE: Duration = Duration::from_millis(10);
-
-#[derive(Debug, Default)]
-pub(super) struct Hubs {
-    /// By hub and attempt key.
-    attempts: BTreeMap<(AppId, Text), JobId>,
-    /// When to probe each hub, and at what interval.
-    silence: HashMap<AppId, (Alarm, Duration)>,
-    discarded_results: u64,
-}
-
-impl Hubs {
-    pub(super) fn is_idle(&self) -> bool {
-        self.attempts.is_empty()
-    }
-}
 
 impl Worker {
     pub(super) fn admit_attempt(
@@ -53,88 +30,77 @@ impl Worker {
         if !access::allows_by_key(io, hub, JobAction::Start, &job_key, None) {
             return Err(failure::forbidden());
         }
-        if self.phase != Phase::Serving {
-            return Err(shutting_down().rejected());
-        }
+        self.lifecycle.check_serving()?;
         self.check_capacity(request, &job_key.name)?;
         job_key.key = key.clone();
-        let entry = (hub.clone(), key);
-        if self.hubs.attempts.contains_key(&entry) || self.jobs.find(&job_key).is_some() {
+        if self.hubs.find(hub, key.clone()).is_some() || self.jobs.find(&job_key).is_some() {
             return Err(Answer::not_ok("key-in-use", Payload::empty()));
         }
         let mut record = self.jobs.record(io, &self.clock, request, argument);
         (record.checkpoint, record.header.parts) = (checkpoint, assignment.parts);
         // The hub re-attaches without an argument, so none has to match.
         let mut job = Job::keyed(job_key, Some(Digest::default()), record);
-        job.detail().attempt = Some(Box::new(Attempt {
-            key: assignment.key,
-            number: assignment.number,
-            via_gateway: io.node.here(hub).is_none(),
-            ..Attempt::default()
-        }));
+        let via_gateway = io.node.here(hub).is_none();
+        let attempt = Attempt::new(assignment.key, assignment.number, via_gateway);
+        job.detail().attempt = Some(Box::new(attempt));
         let id = self.insert_requested(io, request, job);
-        self.hubs.attempts.insert(entry, id);
+        self.hubs.insert(hub, key, id);
         self.apply(io, id, Input::Enqueue);
         Ok(())
     }
 
     pub(crate) fn handle_lease(&mut self, io: &mut Io, hub: &AppId, lease: Lease) -> Leased {
-        let interval = Duration::from_millis(lease.lease_ms / 4).clamp(MIN_SILENCE, MAX_SILENCE);
-        self.await_lease(io, hub, interval);
+        self.hubs.handle_lease(io, hub, &lease);
         for key in lease.stop {
-            if let Some(id) = self.hubs.attempts.get(&(hub.clone(), key)) {
-                self.apply(io, *id, Input::TimeOut);
+            if let Some(id) = self.hubs.find(hub, key) {
+                self.apply(io, id, Input::TimeOut);
             }
         }
         for key in lease.release {
-            if let Some(id) = self.hubs.attempts.get(&(hub.clone(), key)) {
-                self.release_attempt(io, *id);
+            if let Some(id) = self.hubs.find(hub, key) {
+                self.release_attempt(io, id);
             }
         }
-        let held = self
-            .hubs
-            .attempts
-            .range((hub.clone(), Text::default())..)
-            .take_while(|((owner, _), _)| lease.list && owner == hub);
-        let held = held.filter_map(|((_, key), id)| {
-            let job = self.jobs.get(*id)?;
-            Some(Held {
-                name: job.name.clone(),
-                key: key.clone(),
-                is_running: job.state.has_run(),
-            })
-        });
+        let (attempts, shared) = match lease.list {
+            true => (
+                self.hubs.describe(hub, &self.jobs),
+                self.slots.describe_shared(),
+            ),
+            false => (Vec::new(), Vec::new()),
+        };
         Leased {
-            is_accepting: self.phase == Phase::Serving,
-            attempts: held.collect(),
+            is_accepting: self.lifecycle.is_serving(),
+            attempts,
             can_stop: true,
-            shared: if lease.list {
-                self.slots.describe_shared()
-            } else {
-                Vec::new()
-            },
+            shared,
         }
     }
 
-    fn await_lease(&mut self, io: &mut Io, hub: &AppId, interval: Duration) {
-        let silence = self.hubs.silence.entry(hub.clone()).or_default();
-        silence.1 = interval;
-        let timer = Timer::HubSilent(hub.clone());
-        io.set(&mut silence.0, timer, Some(io.after(interval)));
+    pub(crate) fn handle_report_due(&mut self, io: &mut Io, id: JobId) {
+        if let Some(attempt) = self.jobs.get_mut(id).and_then(Job::attempt_mut) {
+            attempt.handle_report_due();
+        }
+        self.advance_attempt(io, id);
+    }
+
+    pub(crate) fn handle_report_settled(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        settlement: &Settlement,
+    ) {
+        let Some(attempt) = self.jobs.get_mut(id).and_then(Job::attempt_mut) else {
+            return;
+        };
+        let is_superseded = attempt.handle_settled(io, id, settlement);
+        match is_superseded {
+            true => self.release_attempt(io, id),
+            false => self.advance_attempt(io, id),
+        }
     }
 
     pub(crate) fn handle_hub_silent(&mut self, io: &mut Io, hub: &AppId) {
-        let silence = self.hubs.silence.remove(hub);
-        match silence.filter(|_| io.node.is_receiving(io.now, hub)) {
-            // The lease request waits behind a large message, and only probes tell the hub that this is arriving.
-            Some((_, interval)) => {
-                io.node.probe(io.now, hub);
-                self.await_lease(io, hub, interval);
-            }
-            // This one has an ACK timeout, which detects a frozen hub.
-            None if io.is_online(hub) => io.probe(hub),
-            None => {}
-        }
+        self.hubs.handle_silent(io, hub);
     }
 
     /// Stops the attempts whose hub cannot be reached again, now that `app` has refused this one for good.
@@ -143,7 +109,7 @@ impl Worker {
             && io.node.link(app).is_none_or(|link| link.is_gateway);
         let cut_off = self.jobs.select(&|job| {
             let (hub, attempt) = (&job.header.from, job.attempt());
-            let is_behind = |attempt: &Attempt| was_last_gateway && attempt.via_gateway;
+            let is_behind = |attempt: &Attempt| was_last_gateway && attempt.is_via_gateway();
             attempt.is_some_and(|attempt| hub == app || is_behind(attempt)) && !io.is_online(hub)
         });
         for id in cut_off {
@@ -152,47 +118,25 @@ impl Worker {
     }
 
     pub(crate) const fn discarded_results(&self) -> u64 {
-        self.hubs.discarded_results
+        self.hubs.discarded_results()
     }
 
     /// Releases an attempt that its hub has not released.
-    fn give_up_attempt(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(id) else {
-            return;
-        };
-        if let Some(token) = job.detail().on_response.take() {
-            io.settle(token, Err(Undelivered::Terminated));
+    pub(super) fn give_up_attempt(&mut self, io: &mut Io, id: JobId) {
+        if let Some(job) = self.jobs.get_mut(id) {
+            self.hubs.discard_result(io, job);
+            self.release_attempt(io, id);
         }
-        let answer = job.detail().answer.as_ref();
-        if answer.is_some_and(|answer| answer.result().is_some()) && job.state == State::Committing
-        {
-            tracing::warn!(job = %job.name, key = job.caller_key(), hub = %job.header.from, "discarding a result that the hub has not confirmed; the job may run again");
-            self.hubs.discarded_results += 1;
-        }
-        self.release_attempt(io, id);
     }
 
-    pub(super) fn release_attempt(&mut self, io: &mut Io, id: JobId) {
+    fn release_attempt(&mut self, io: &mut Io, id: JobId) {
         let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
         let hub = job.header.from.clone();
-        if let Some(attempt) = &mut job.detail().attempt {
+        if let Some(attempt) = job.attempt_mut() {
             attempt.release(io, &hub);
         }
         self.apply(io, id, Input::Supersede);
-    }
-
-    pub(super) fn release_all_attempts(&mut self, io: &mut Io) {
-        for id in std::mem::take(&mut self.hubs.attempts).into_values() {
-            self.give_up_attempt(io, id);
-        }
-    }
-
-    pub(super) fn forget_attempt(&mut self, io: &mut Io, job: &Job, mut attempt: Attempt) {
-        attempt.release(io, &job.header.from);
-        self.hubs
-            .attempts
-            .remove(&(job.header.from.clone(), job.key.clone().unwrap_or_default()));
     }
 }

@@ -40,7 +40,7 @@ impl Worker {
     }
 
     pub(crate) fn abort_run(&mut self, io: &mut Io, run: RunId) {
-        if let Some((id, job)) = self.job_of(run) {
+        if let Some((id, job)) = self.runs.job_of(run, &mut self.jobs) {
             let from = job.header.from.clone();
             self.signal(io, id, &from, Signal::Abort);
         }
@@ -51,12 +51,7 @@ impl Worker {
             return;
         };
         let is_abort = signal == Signal::Abort;
-        let has_succeeded = job
-            .detail()
-            .answer
-            .as_ref()
-            .is_some_and(|answer| answer.result().is_some());
-        if is_abort && has_succeeded {
+        if is_abort && job.has_succeeded() {
             job.is_abort_deferred = true;
             return self.discard_oversized(io, id);
         }
@@ -213,7 +208,7 @@ impl Worker {
     }
 
     pub(crate) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
-        let is_last = self.has_terminated();
+        let is_last = self.lifecycle.has_terminated();
         let state = || self.jobs.get(id).map(|job| job.status(false).state());
         self.controls.complete(io, id, state, is_last);
     }

@@ -6,13 +6,14 @@ use nacp_link::{Answer, JobAccess, JobAction, Token, Wish};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Text};
 
 use super::attempt::Attempt;
+use super::lifecycle::shutting_down;
 use super::state::State;
 use crate::digest::Digest;
 use crate::ids::{HandlerId, JobId, JobKey, RunId};
 use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::owner::access;
-use crate::owner::readers::Readers;
+use crate::owner::readers::{Ending, Readers};
 use crate::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
 use crate::wire::{Opening, Status};
 
@@ -148,9 +149,29 @@ impl Job {
         self.detail.as_ref()?.attempt.as_deref()
     }
 
+    pub(super) fn attempt_mut(&mut self) -> Option<&mut Attempt> {
+        self.detail.as_mut()?.attempt.as_deref_mut()
+    }
+
+    /// Sends an attempt's next report. Returns its response once it has ended and has nothing left to report.
+    pub(super) fn report(&mut self, io: &mut Io, id: JobId) -> Option<Ending> {
+        let has_ended = matches!(self.state, State::Committing | State::Suspended);
+        let detail = self.detail.as_deref_mut()?;
+        let attempt = detail.attempt.as_mut()?;
+        let (key, checkpoint) = (self.key.clone()?, detail.checkpoint.as_ref());
+        if attempt.send_report(io, id, &self.header, key, checkpoint, has_ended) || !has_ended {
+            return None;
+        }
+        Some(Ending {
+            answer: detail.answer.clone().unwrap_or_else(shutting_down),
+            parts: detail.next_part,
+            reports: None,
+        })
+    }
+
     /// Returns the key that the job's caller knows. An attempt is indexed under another.
     pub(super) fn caller_key(&self) -> Option<&str> {
-        let own = self.attempt().map(|attempt| &attempt.key);
+        let own = self.attempt().map(Attempt::key);
         own.or(self.key.as_ref()).map(Text::as_str)
     }
 
@@ -231,6 +252,12 @@ impl Job {
             None if self.is_aborted() => Verdict::Aborted,
             None => Verdict::Failed,
         }
+    }
+
+    /// Returns whether the handler has responded with a result.
+    pub(super) fn has_succeeded(&self) -> bool {
+        let answer = self.detail.as_ref().and_then(|it| it.answer.as_ref());
+        answer.is_some_and(|answer| answer.result().is_some())
     }
 
     pub(super) const fn is_unreadable(&self) -> bool {

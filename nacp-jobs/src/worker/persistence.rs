@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use nacp_link::Undelivered;
 
+use super::Worker;
 use super::job::Job;
 use super::state::{Input, State};
 use super::suspects::{MAX_STARTS, is_crashing, triage};
-use super::{Phase, Worker};
 use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::ids::{JobId, JobKey};
@@ -143,11 +143,10 @@ impl Worker {
         for (id, _) in waiters {
             self.discard_oversized(io, id);
         }
-        if self.phase == Phase::Terminated {
+        if self.lifecycle.handle_write_failed() {
             // This leaves the store as a crash would have. Later changes would be incomplete without those that are dropped.
             self.store.close();
             self.jobs.abandon(io);
-            self.phase = Phase::Abandoned;
         }
     }
 }

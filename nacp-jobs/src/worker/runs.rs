@@ -1,27 +1,41 @@
-//! Running handlers, and what they call.
+//! Running handlers, and the output for which they wait on a reader (specification, 15.2).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use nacp_link::{Answer, Refused, Tell, Token, Undelivered};
+use nacp_link::{Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
 
+use super::attempt::Attempt;
 use super::job::Job;
-use super::state::{Input, State, Stop};
-use super::{Phase, Worker};
+use super::table::JobTable;
 use crate::effect::{Effect, Start};
-use crate::failure::{self, Failure};
 use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::{Io, Purpose};
 use crate::mailbox::Interrupted;
-use crate::owner::readers::{Item, Receipt};
+use crate::owner::readers::{Item, Readers, Receipt};
+
+#[derive(Debug, Default)]
+pub(super) struct Runs {
+    runs: BTreeMap<RunId, Run>,
+    /// Runs that wait for a reader.
+    streaming: BTreeSet<RunId>,
+}
+
+/// A part or a progress update, before it is numbered and offered to the readers.
+#[derive(Debug)]
+pub(super) struct Output {
+    pub(super) token: Token,
+    pub(super) payload: Payload,
+    pub(super) is_part: bool,
+}
 
 /// One execution of a handler. It holds a slot until it returns, even if it has responded early.
 #[derive(Debug)]
-pub(super) struct Run {
+struct Run {
     job: JobId,
     handler: HandlerId,
     /// Whether a graceful shutdown waits for it after the links have closed.
-    pub(super) outlives_node: bool,
+    outlives_node: bool,
     interrupted: Option<Interrupted>,
     /// Why the handler could not decode its checkpoint.
     decode_error: Option<String>,
@@ -29,12 +43,12 @@ pub(super) struct Run {
     current: Option<(Item, Result<(), Undelivered>)>,
     /// The first part that failed for the handler, which will send it again after its checkpoint.
     unconfirmed: Option<u64>,
-    /// Items behind the current one, each with whether it is a part.
-    waiting: VecDeque<(Token, Payload, bool)>,
+    /// Items behind the current one.
+    waiting: VecDeque<Output>,
 }
 
 impl Run {
-    pub(super) fn current_part(&self) -> Option<&Item> {
+    fn current_part(&self) -> Option<&Item> {
         self.current
             .as_ref()
             .map(|(item, _)| item)
@@ -42,23 +56,20 @@ impl Run {
     }
 }
 
-/// The error for a handler whose output can reach no caller any more.
-fn refusal(interrupted: Option<Interrupted>) -> Undelivered {
-    match interrupted {
-        Some(Interrupted::Cancelled(reason)) => reason,
-        Some(Interrupted::Aborted) | None => Undelivered::Discarded,
-    }
-}
-
-impl Worker {
-    pub(super) fn start_run(&mut self, io: &mut Io, id: JobId) -> Option<RunId> {
-        let job = self.jobs.get_mut(id)?;
-        let (run, handler) = (RunId(io.next_id()), job.handler?);
-        let is_limited = self.slots.acquire(handler);
+impl Runs {
+    pub(super) fn start(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        job: &mut Job,
+        handler: HandlerId,
+        outlives_node: bool,
+    ) {
+        let run = RunId(io.next_id());
         let state = Run {
             job: id,
             handler,
-            outlives_node: is_limited || (job.key.is_some() && self.store.is_open()),
+            outlives_node,
             interrupted: None,
             decode_error: None,
             current: None,
@@ -74,10 +85,10 @@ impl Worker {
             name: job.name.clone(),
             key: job
                 .attempt()
-                .map(|attempt| &attempt.key)
+                .map(Attempt::key)
                 .or(job.key.as_ref())
                 .cloned(),
-            attempt: job.attempt().map_or(1, |attempt| attempt.number),
+            attempt: job.attempt().map_or(1, Attempt::number),
             from: job.header.from.clone(),
             request: job.header.id.clone(),
             headers: job.header.headers.clone(),
@@ -92,19 +103,40 @@ impl Worker {
             mailbox: std::mem::take(&mut job.detail().mailbox),
             opening: job.detail().opening.take(),
         })));
-        Some(run)
+    }
+
+    /// Forgets a run that has returned. Returns the handler whose slot it held.
+    pub(super) fn remove(&mut self, id: RunId) -> Option<HandlerId> {
+        Some(self.runs.remove(&id)?.handler)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    /// Returns whether a graceful shutdown still waits for a run after the links have closed.
+    pub(super) fn any_outlives_node(&self) -> bool {
+        self.runs.values().any(|run| run.outlives_node)
     }
 
     /// Returns the job of a run that has not responded.
-    pub(super) fn job_of(&mut self, run: RunId) -> Option<(JobId, &mut Job)> {
+    pub(super) fn job_of<'a>(
+        &self,
+        run: RunId,
+        jobs: &'a mut JobTable,
+    ) -> Option<(JobId, &'a mut Job)> {
         let id = self.runs.get(&run)?.job;
-        Some((
-            id,
-            self.jobs.get_mut(id).filter(|job| job.run() == Some(run))?,
-        ))
+        Some((id, jobs.get_mut(id).filter(|job| job.run() == Some(run))?))
     }
 
-    pub(super) fn interrupt(&mut self, io: &mut Io, id: RunId, reason: Interrupted) {
+    pub(super) fn interrupt(
+        &mut self,
+        io: &mut Io,
+        id: RunId,
+        reason: Interrupted,
+        jobs: &mut JobTable,
+        readers: &mut Readers,
+    ) {
         let Some(run) = self.runs.get_mut(&id) else {
             return;
         };
@@ -112,55 +144,94 @@ impl Worker {
             run.interrupted = Some(reason);
             io.emit(Effect::Interrupt { run: id, reason });
         }
-        self.stream(io, id);
+        self.stream(io, id, jobs, readers);
     }
 
-    pub(crate) fn progress(&mut self, io: &mut Io, run: RunId, payload: &Payload) {
-        if let Some((id, job)) = self.job_of(run) {
-            job.detail().progress = Some(payload.clone());
-            self.readers.progress(io, id, payload);
+    pub(super) fn handle_terminated(
+        &mut self,
+        io: &mut Io,
+        jobs: &mut JobTable,
+        readers: &mut Readers,
+    ) {
+        let reason = Interrupted::Cancelled(Undelivered::Terminated);
+        for id in self.runs.keys().copied().collect::<Vec<_>>() {
+            self.interrupt(io, id, reason, jobs, readers);
         }
     }
 
-    pub(crate) fn send_item(
+    // ---- checkpoints
+
+    /// Sets the state and the part number from which a run's job would resume.
+    pub(super) fn checkpoint(&mut self, id: RunId, job: &mut Job, state: Payload) {
+        let Some(run) = self.runs.get_mut(&id) else {
+            return;
+        };
+        let unconfirmed = run.unconfirmed.or_else(|| run.current_part()?.number);
+        job.set_starts(0);
+        job.header.parts = unconfirmed.unwrap_or_else(|| job.detail().next_part);
+        job.detail().checkpoint = Some(state);
+        // The handler has recovered, so a later failure is an ordinary one.
+        run.decode_error = None;
+    }
+
+    pub(super) fn handle_decode_error(&mut self, run: RunId, error: &str) {
+        if let Some(run) = self.runs.get_mut(&run) {
+            run.decode_error = Some(format!("cannot read the checkpoint: {error}"));
+        }
+    }
+
+    pub(super) fn take_decode_error(&mut self, id: RunId) -> Option<String> {
+        self.runs.get_mut(&id)?.decode_error.take()
+    }
+
+    // ---- output
+
+    /// Returns the part that a new reader of a job is to be offered.
+    pub(super) fn current_part(&self, job: &Job) -> Option<&Item> {
+        self.runs.get(&job.run()?)?.current_part()
+    }
+
+    pub(super) fn send_item(
         &mut self,
         io: &mut Io,
         id: RunId,
-        payload: Payload,
-        is_part: bool,
-        token: Token,
+        output: Output,
+        jobs: &mut JobTable,
+        readers: &mut Readers,
     ) {
-        match self.send_unqueued(io, id, &payload, is_part, token) {
+        let token = output.token;
+        match self.send_unqueued(io, id, &output, jobs, readers) {
             Some(Ok(())) => return,
             Some(Err(Refused::Undelivered(reason))) => return io.settle(token, Err(reason)),
             Some(Err(Refused::Full)) | None => {}
         }
-        let has_job = self.job_of(id).is_some();
+        let has_job = self.job_of(id, jobs).is_some();
         match self.runs.get_mut(&id).filter(|_| has_job) {
-            Some(run) => run.waiting.push_back((token, payload, is_part)),
+            Some(run) => run.waiting.push_back(output),
             None => return io.settle(token, Err(Undelivered::Discarded)),
         }
         self.streaming.insert(id);
-        self.stream(io, id);
+        self.stream(io, id, jobs, readers);
     }
 
     /// Pipelines the items of a job without a key, which has one reader and no position to agree on.
     fn send_unqueued(
-        &mut self,
+        &self,
         io: &mut Io,
         run: RunId,
-        payload: &Payload,
-        is_part: bool,
-        token: Token,
+        output: &Output,
+        jobs: &mut JobTable,
+        readers: &Readers,
     ) -> Option<Result<(), Refused>> {
+        let (token, payload, is_part) = (output.token, &output.payload, output.is_part);
         let is_next = !self.streaming.contains(&run);
         let (id, job) = self
-            .job_of(run)
+            .job_of(run, jobs)
             .filter(|(_, job)| is_next && job.key.is_none())?;
         if !is_part {
             job.detail().progress = Some(payload.clone());
         }
-        let request = &self.readers.of(id).next()?.1.running;
+        let request = &readers.of(id).next()?.1.running;
         Some(if is_part {
             io.send(Purpose::Part(token), |node, now, token| {
                 node.tell(now, request, (Tell::Part, payload), Some(token))
@@ -172,32 +243,39 @@ impl Worker {
     }
 
     /// Withdraws an item unless a reader has been sent it.
-    pub(crate) fn cancel_item(&mut self, io: &mut Io, id: RunId, token: Token) {
+    pub(super) fn cancel_item(
+        &mut self,
+        io: &mut Io,
+        id: RunId,
+        token: Token,
+        jobs: &mut JobTable,
+        readers: &mut Readers,
+    ) {
         let Some(run) = self.runs.get_mut(&id) else {
             return;
         };
-        run.waiting.retain(|(waiting, ..)| *waiting != token);
+        run.waiting.retain(|output| output.token != token);
         let retracted = run.current.take_if(|(item, receipt)| {
-            item.token == token && receipt.is_err() && self.readers.retract(run.job, token)
+            item.token == token && receipt.is_err() && readers.retract(run.job, token)
         });
         if let Some(number) = retracted.and_then(|(item, _)| item.number)
-            && let Some((_, job)) = self.job_of(id)
+            && let Some((_, job)) = self.job_of(id, jobs)
         {
             job.detail().next_part = number;
         }
-        self.stream(io, id);
+        self.stream(io, id, jobs, readers);
     }
 
     /// Completes the current item if it has been consumed, and offers the next.
-    pub(super) fn stream(&mut self, io: &mut Io, id: RunId) {
+    fn stream(&mut self, io: &mut Io, id: RunId, jobs: &mut JobTable, readers: &mut Readers) {
         while let Some(run) = self.runs.get_mut(&id)
-            && let Some(job) = self.jobs.get_mut(run.job)
+            && let Some(job) = jobs.get_mut(run.job)
         {
             if let Some((item, receipt)) = &run.current {
                 // A hub holds a part until it has a caller, which must not delay a handover.
                 let is_handing_over = job.attempt().is_some() && run.interrupted.is_some();
                 let result = match (job.key.is_some(), item.number, *receipt) {
-                    _ if !is_handing_over && self.readers.is_awaited(io, run.job, item.token) => {
+                    _ if !is_handing_over && readers.is_awaited(io, run.job, item.token) => {
                         return;
                     }
                     (true, None, _) => Ok(()),
@@ -211,7 +289,12 @@ impl Worker {
                 }
                 run.current = None;
             }
-            let Some((token, payload, is_part)) = run.waiting.pop_front() else {
+            let Some(Output {
+                token,
+                payload,
+                is_part,
+            }) = run.waiting.pop_front()
+            else {
                 break;
             };
             let detail = job.detail();
@@ -225,19 +308,37 @@ impl Worker {
             } else {
                 detail.progress = Some(item.payload.clone());
             }
-            self.readers.offer_all(io, run.job, &item);
+            readers.offer_all(io, run.job, &item);
             run.current = Some((item, Err(Undelivered::Discarded)));
         }
         self.streaming.remove(&id);
     }
 
-    pub(super) fn handle_receipt(&mut self, io: &mut Io, (job, token, result): Receipt) {
-        if let Some(id) = self.jobs.get(job).and_then(|job| job.run())
+    pub(super) fn handle_receipt(
+        &mut self,
+        io: &mut Io,
+        (job, token, result): Receipt,
+        jobs: &mut JobTable,
+        readers: &mut Readers,
+    ) {
+        if let Some(id) = jobs.get(job).and_then(|job| job.run())
             && let Some((item, best)) = self.runs.get_mut(&id).and_then(|run| run.current.as_mut())
             && item.token == token
         {
             *best = best.or(result);
-            self.stream(io, id);
+            self.stream(io, id, jobs, readers);
+        }
+    }
+
+    /// Continues the runs that have waited only for readers that are offline now.
+    pub(super) fn handle_offline(
+        &mut self,
+        io: &mut Io,
+        jobs: &mut JobTable,
+        readers: &mut Readers,
+    ) {
+        for id in self.streaming.clone() {
+            self.stream(io, id, jobs, readers);
         }
     }
 
@@ -251,101 +352,16 @@ impl Worker {
         if let Some((item, _)) = run.current.take() {
             io.settle(item.token, Err(reason));
         }
-        for (token, ..) in run.waiting.drain(..) {
+        for Output { token, .. } in run.waiting.drain(..) {
             io.settle(token, Err(reason));
         }
     }
+}
 
-    pub(crate) fn checkpoint(&mut self, io: &mut Io, run: RunId, state: Payload, token: Token) {
-        if self.phase == Phase::Abandoned {
-            return io.settle(token, Err(Undelivered::Terminated));
-        }
-        let unconfirmed = self
-            .runs
-            .get(&run)
-            .and_then(|run| run.unconfirmed.or_else(|| run.current_part()?.number));
-        let Some((id, job)) = self.job_of(run).filter(|(_, job)| job.key.is_some()) else {
-            return io.settle(token, Ok(()));
-        };
-        job.set_starts(0);
-        job.header.parts = unconfirmed.unwrap_or_else(|| job.detail().next_part);
-        job.detail().checkpoint = Some(state);
-        if let Some(run) = self.runs.get_mut(&run) {
-            // The handler has recovered, so a later failure is an ordinary one.
-            run.decode_error = None;
-        }
-        if self.jobs.get(id).is_some_and(|job| job.attempt().is_some()) {
-            return self.report_checkpoint(io, id, token);
-        }
-        if let Some(job) = self.jobs.get(id) {
-            self.store.save_checkpoint(io, id, job, token);
-        }
-    }
-
-    pub(crate) fn pause_point(&mut self, io: &mut Io, run: RunId) {
-        if let Some((id, _)) = self.job_of(run).filter(|(_, job)| job.wants_pause) {
-            self.apply(io, id, Input::Pause);
-        }
-    }
-
-    pub(crate) fn handle_decode_error(&mut self, run: RunId, error: &str) {
-        if let Some(run) = self.runs.get_mut(&run) {
-            run.decode_error = Some(format!("cannot read the checkpoint: {error}"));
-        }
-    }
-
-    pub(crate) fn respond(&mut self, io: &mut Io, run: RunId, result: Payload, token: Token) {
-        let Some((id, job)) = self
-            .job_of(run)
-            .filter(|(_, job)| job.attempt().is_none_or(|attempt| !attempt.is_released))
-            .filter(|(_, job)| job.state != State::Stopping(Stop::Timeout))
-        else {
-            return io.settle(token, Err(Undelivered::Discarded));
-        };
-        job.detail().answer = Some(Answer::ok(result));
-        job.detail().on_response = Some(token);
-        self.apply(io, id, Input::Succeed);
-    }
-
-    pub(crate) fn handle_returned(&mut self, io: &mut Io, id: RunId, answer: Answer) {
-        let decode_error = self
-            .runs
-            .get_mut(&id)
-            .and_then(|run| run.decode_error.take());
-        if let Some((job, _)) = self.job_of(id) {
-            self.conclude(io, job, answer, decode_error);
-        }
-        let Some(Run { handler, .. }) = self.runs.remove(&id) else {
-            return;
-        };
-        self.slots.release(io, handler);
-    }
-
-    fn conclude(&mut self, io: &mut Io, id: JobId, answer: Answer, decode_error: Option<String>) {
-        let Some(job) = self.jobs.get_mut(id) else {
-            return;
-        };
-        if answer.result().is_some() {
-            job.detail().answer = Some(answer);
-            return self.apply(io, id, Input::Succeed);
-        }
-        let failure = Failure::read(answer.payload());
-        let decode_error =
-            decode_error.or_else(|| failure.is(Failure::BAD_ARGUMENT).then_some(failure.error));
-        // Another release accepted this job, and may return.
-        if let Some(reason) =
-            decode_error.filter(|_| job.is_restored && job.state.on(Input::Quarantine).is_some())
-        {
-            self.store.reset_starts(job);
-            return self.quarantine(io, id, reason);
-        }
-        if job.state.on(Input::Fail) == Some(State::Committing) {
-            job.detail().answer = Some(if job.is_aborted() {
-                failure::after_abort(answer)
-            } else {
-                answer
-            });
-        }
-        self.apply(io, id, Input::Fail);
+/// The error for a handler whose output can reach no caller any more.
+fn refusal(interrupted: Option<Interrupted>) -> Undelivered {
+    match interrupted {
+        Some(Interrupted::Cancelled(reason)) => reason,
+        Some(Interrupted::Aborted) | None => Undelivered::Discarded,
     }
 }

@@ -2,9 +2,10 @@
 
 use nacp_link::{Answer, Undelivered};
 
+use super::Worker;
+use super::attempt::Attempt;
 use super::job::Job;
 use super::state::{Input, State, Stop};
-use super::{Phase, Worker};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
@@ -32,6 +33,22 @@ impl Worker {
         self.complete_controls(io, id);
     }
 
+    /// Sends an attempt's next report or, after the last one, its response.
+    pub(super) fn advance_attempt(&mut self, io: &mut Io, id: JobId) {
+        let Some(job) = self.jobs.get_mut(id).filter(|job| job.attempt().is_some()) else {
+            return;
+        };
+        if job.attempt().is_some_and(Attempt::is_released) {
+            if !job.state.has_run() {
+                self.apply(io, id, Input::Discard);
+            }
+        } else if let Some(ending) = job.report(io, id) {
+            for reader in self.readers.ids(id) {
+                self.readers.end(reader, ending.clone());
+            }
+        }
+    }
+
     /// Ends a job without an outcome.
     pub(super) fn discard(&mut self, io: &mut Io, id: JobId, answer: Answer) {
         if let Some(job) = self.jobs.get_mut(id) {
@@ -54,7 +71,7 @@ impl Worker {
             && !to.has_run()
             && let Some(run) = job.detail().run.take()
         {
-            self.fail_items(io, run);
+            self.runs.fail_items(io, run);
         }
         // An interrupted handler can still crash the process.
         if !matches!(
@@ -85,7 +102,7 @@ impl Worker {
                 self.slots.enqueue(id, job);
                 // Starting here keeps jobs and abilities in the order of their requests.
                 let is_next = self.slots.next_job(job.handler?) == Some(id);
-                (is_next && self.phase == Phase::Serving).then_some(Input::Slot)
+                (is_next && self.lifecycle.is_serving()).then_some(Input::Slot)
             }
             State::Starting => {
                 job.set_starts(job.header.starts.saturating_add(1));
@@ -101,7 +118,10 @@ impl Worker {
                 None
             }
             State::Running if from == State::Starting => {
-                self.start_run(io, id);
+                let handler = job.handler?;
+                let is_limited = self.slots.acquire(handler);
+                let outlives_node = is_limited || (job.key.is_some() && self.store.is_open());
+                self.runs.start(io, id, job, handler, outlives_node);
                 None
             }
             State::Running => None,
@@ -114,7 +134,8 @@ impl Worker {
                         Interrupted::Cancelled(Undelivered::Discarded)
                     }
                 };
-                self.interrupt(io, run, reason);
+                self.runs
+                    .interrupt(io, run, reason, &mut self.jobs, &mut self.readers);
                 None
             }
             State::Quarantined => {
@@ -171,8 +192,9 @@ impl Worker {
         self.slots.unbind(io, &mut job);
         let detail = std::mem::take(job.detail());
         let key = job.job_key().filter(|_| detail.attempt.is_none());
-        if let Some(attempt) = detail.attempt {
-            self.forget_attempt(io, &job, *attempt);
+        if let Some(mut attempt) = detail.attempt {
+            attempt.release(io, &job.header.from);
+            self.hubs.remove(&job);
         }
         let answer = detail.answer.unwrap_or_else(|| {
             Failure::new("another worker has taken over this job")
@@ -257,7 +279,7 @@ impl Worker {
 fn log_failure(job: &Job, answer: &Answer) {
     let failure = Failure::read(answer.payload());
     let (key, error) = (job.caller_key(), failure.error);
-    let attempt = job.attempt().map(|attempt| attempt.number);
+    let attempt = job.attempt().map(Attempt::number);
     if failure.is_unavailable {
         tracing::info!(job = %job.name, key, attempt, reason = error, "job handed back");
     } else {

@@ -1,0 +1,141 @@
+//! What a running handler calls, and how it ends.
+
+use nacp_link::{Answer, Token, Undelivered};
+use nacp_proto::Payload;
+
+use super::Worker;
+use super::runs::Output;
+use super::state::{Input, State, Stop};
+use crate::failure::{self, Failure};
+use crate::ids::{JobId, RunId};
+use crate::io::Io;
+
+impl Worker {
+    pub(crate) fn progress(&mut self, io: &mut Io, run: RunId, payload: &Payload) {
+        if let Some((id, job)) = self.runs.job_of(run, &mut self.jobs) {
+            job.detail().progress = Some(payload.clone());
+            self.readers.progress(io, id, payload);
+        }
+    }
+
+    /// Changes the log of a run. Returns `false` if it is not an attempt.
+    pub(crate) fn log(&mut self, io: &mut Io, run: RunId, text: &str, is_redrawn: bool) -> bool {
+        let Some((id, job)) = self.runs.job_of(run, &mut self.jobs) else {
+            return false;
+        };
+        let Some(attempt) = job.attempt_mut() else {
+            return false;
+        };
+        attempt.log(io, id, text, is_redrawn);
+        true
+    }
+
+    pub(crate) fn send_item(
+        &mut self,
+        io: &mut Io,
+        run: RunId,
+        payload: Payload,
+        is_part: bool,
+        token: Token,
+    ) {
+        let output = Output {
+            token,
+            payload,
+            is_part,
+        };
+        self.runs
+            .send_item(io, run, output, &mut self.jobs, &mut self.readers);
+    }
+
+    pub(crate) fn cancel_item(&mut self, io: &mut Io, run: RunId, token: Token) {
+        self.runs
+            .cancel_item(io, run, token, &mut self.jobs, &mut self.readers);
+    }
+
+    pub(crate) fn checkpoint(&mut self, io: &mut Io, run: RunId, state: Payload, token: Token) {
+        if self.lifecycle.is_abandoned() {
+            return io.settle(token, Err(Undelivered::Terminated));
+        }
+        let Some((id, job)) = self
+            .runs
+            .job_of(run, &mut self.jobs)
+            .filter(|(_, job)| job.key.is_some())
+        else {
+            return io.settle(token, Ok(()));
+        };
+        self.runs.checkpoint(run, job, state);
+        match job.attempt_mut() {
+            Some(attempt) => {
+                attempt.checkpoint(io, token);
+                self.advance_attempt(io, id);
+            }
+            None => self.store.save_checkpoint(io, id, job, token),
+        }
+    }
+
+    pub(crate) fn pause_point(&mut self, io: &mut Io, run: RunId) {
+        if let Some((id, _)) = self
+            .runs
+            .job_of(run, &mut self.jobs)
+            .filter(|(_, job)| job.wants_pause)
+        {
+            self.apply(io, id, Input::Pause);
+        }
+    }
+
+    pub(crate) fn handle_decode_error(&mut self, run: RunId, error: &str) {
+        self.runs.handle_decode_error(run, error);
+    }
+
+    pub(crate) fn respond(&mut self, io: &mut Io, run: RunId, result: Payload, token: Token) {
+        let Some((id, job)) = self
+            .runs
+            .job_of(run, &mut self.jobs)
+            .filter(|(_, job)| job.attempt().is_none_or(|attempt| !attempt.is_released()))
+            .filter(|(_, job)| job.state != State::Stopping(Stop::Timeout))
+        else {
+            return io.settle(token, Err(Undelivered::Discarded));
+        };
+        job.detail().answer = Some(Answer::ok(result));
+        job.detail().on_response = Some(token);
+        self.apply(io, id, Input::Succeed);
+    }
+
+    pub(crate) fn handle_returned(&mut self, io: &mut Io, id: RunId, answer: Answer) {
+        let decode_error = self.runs.take_decode_error(id);
+        if let Some((job, _)) = self.runs.job_of(id, &mut self.jobs) {
+            self.conclude(io, job, answer, decode_error);
+        }
+        if let Some(handler) = self.runs.remove(id) {
+            self.slots.release(io, handler);
+        }
+    }
+
+    fn conclude(&mut self, io: &mut Io, id: JobId, answer: Answer, decode_error: Option<String>) {
+        let Some(job) = self.jobs.get_mut(id) else {
+            return;
+        };
+        if answer.result().is_some() {
+            job.detail().answer = Some(answer);
+            return self.apply(io, id, Input::Succeed);
+        }
+        let failure = Failure::read(answer.payload());
+        let decode_error =
+            decode_error.or_else(|| failure.is(Failure::BAD_ARGUMENT).then_some(failure.error));
+        // Another release accepted this job, and may return.
+        if let Some(reason) =
+            decode_error.filter(|_| job.is_restored && job.state.on(Input::Quarantine).is_some())
+        {
+            self.store.reset_starts(job);
+            return self.quarantine(io, id, reason);
+        }
+        if job.state.on(Input::Fail) == Some(State::Committing) {
+            job.detail().answer = Some(if job.is_aborted() {
+                failure::after_abort(answer)
+            } else {
+                answer
+            });
+        }
+        self.apply(io, id, Input::Fail);
+    }
+}
