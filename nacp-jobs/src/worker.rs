@@ -1,52 +1,56 @@
 //! The jobs that this app owns (specification, 15.2 to 15.4).
 //!
-//! [`state`] decides each transition and [`transition`] carries it out. The other modules turn requests, handler
-//! calls and store results into its inputs.
+//! Start with [`state`], which decides each transition of a [`job`]. A worker consists of these parts:
+//!
+//! | Part | Owns |
+//! | --- | --- |
+//! | [`table`] | the unfinished jobs, by id, by key and by caller |
+//! | [`slots`] | the handlers, with their queues, limits and users |
+//! | [`runs`] | what is running, and what waits for a reader |
+//! | [`outcomes`] | retention, uptime and their alarms |
+//! | [`store`] | the journal, and what each change writes |
+//! | [`suspects`] | the jobs that may have crashed the process |
+//! | [`hubs`] | each hub's lease, and which job runs each [`attempt`] |
+//! | [`lifecycle`] | the phase of a shutdown, and who waits for it |
+//! | [`Readers`], [`Controls`] | the callers and the operators that wait for a job |
+//!
+//! A part's fields are private, and it takes the job or the other parts that it needs as arguments. [`Worker`] routes between
+//! the parts: here, in [`inputs`], and in [`transition`], which alone changes a job's state.
 
-mod admission;
 mod attempt;
-mod attempts;
-mod control;
-mod handlers;
 mod hubs;
+mod inputs;
 mod job;
 mod lifecycle;
 mod outcomes;
-mod persistence;
 mod runs;
-mod sharing;
 mod slots;
 mod state;
 mod store;
 mod suspects;
 mod table;
 mod transition;
-mod unsent_log;
 
 use std::time::{Duration, Instant};
 
-use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Text};
+use nacp_link::{LinkState, RunningId, Settlement};
+use nacp_proto::AppId;
 
 use crate::clock::WallClock;
 use crate::config::Config;
-use crate::effect::Change;
-use crate::failure;
 use crate::ids::{HandlerId, JobId, ReaderId};
 use crate::io::Io;
-use crate::mailbox::Interrupted;
 use crate::owner::controls::Controls;
 use crate::owner::readers::Readers;
-use crate::stream::Streaming;
 use hubs::Hubs;
-use lifecycle::{Lifecycle, shutting_down};
+use lifecycle::Lifecycle;
 use outcomes::Outcomes;
 use runs::Runs;
-pub use sharing::SharedSlots;
+pub use slots::SharedSlots;
 use slots::Slots;
-use state::{Input, State};
+use state::Input;
 use store::Store;
-use suspects::{Suspects, is_crashing};
+use suspects::Suspects;
 use table::JobTable;
 
 /// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
@@ -84,41 +88,6 @@ impl Worker {
         }
     }
 
-    pub(crate) fn add_handler(
-        &mut self,
-        io: &mut Io,
-        name: Text,
-        limit: Option<usize>,
-        shared: Option<SharedSlots>,
-    ) -> HandlerId {
-        let handler = self.slots.add_handler(io, name.clone(), limit, shared);
-        // The new handler may decode what the old one could not.
-        for id in self
-            .jobs
-            .select(&|job| job.name == name && !is_crashing(job))
-        {
-            self.release(io, id);
-        }
-        self.resume_restored(io);
-        handler
-    }
-
-    pub(crate) fn has_handler(&self, name: &str) -> bool {
-        self.slots.has_handler(name)
-    }
-
-    pub(crate) fn remove_handler(&mut self, io: &mut Io, name: &str) {
-        self.slots.remove_handler(io, name);
-    }
-
-    pub(crate) fn set_streaming(&mut self, handler: HandlerId, streaming: Streaming) {
-        self.slots.set_streaming(handler, streaming);
-    }
-
-    pub(crate) fn streaming(&self, handler: HandlerId) -> Option<Streaming> {
-        self.slots.streaming(handler)
-    }
-
     pub(crate) fn is_draining(&self) -> bool {
         !self.lifecycle.is_serving()
     }
@@ -128,19 +97,6 @@ impl Worker {
             return Some("a write failed during shutdown");
         }
         self.store.error()
-    }
-
-    /// Starts a write if one is due.
-    pub(crate) fn flush(&mut self, io: &mut Io) {
-        self.store.flush(io, self.lifecycle.is_serving());
-    }
-
-    pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
-        self.store.flush_early()
-    }
-
-    pub(crate) fn handle_store_retry(&mut self) {
-        self.store.end_backoff();
     }
 
     pub(crate) fn expire(&mut self, io: &mut Io) {
@@ -176,12 +132,6 @@ impl Worker {
                 .handle_receipt(io, receipt, &mut self.jobs, &mut self.readers);
         }
         self.flush(io);
-    }
-
-    pub(crate) fn notify_idle(&mut self, io: &mut Io) {
-        if self.lifecycle.has_idle_waiters() && self.is_idle() {
-            self.lifecycle.handle_idle(io);
-        }
     }
 
     fn start_queued(&mut self, io: &mut Io, handler: HandlerId) {
@@ -246,97 +196,8 @@ impl Worker {
         self.readers.handle_item_settled(io, reader, settlement);
     }
 
-    /// Handles the end of a request's link. Returns `false` if the request is not for a job.
-    pub(crate) fn handle_cancelled(
-        &mut self,
-        io: &mut Io,
-        request: &RunningId,
-        reason: Undelivered,
-    ) -> bool {
-        let Some((reader, id)) = self.readers.find(request) else {
-            return false;
-        };
-        self.readers.detach(reader, reason);
-        self.cancel_unkeyed(io, id, reason);
-        true
-    }
-
     /// Returns `false` if the request is not for a job.
     pub(crate) fn handle_abandoned(&mut self, io: &mut Io, request: &RunningId) -> bool {
         self.readers.handle_abandoned(io, request)
-    }
-
-    /// A job without a key ends with its request.
-    fn cancel_unkeyed(&mut self, io: &mut Io, id: JobId, reason: Undelivered) {
-        let Some(job) = self.jobs.get(id).filter(|job| job.key.is_none()) else {
-            return;
-        };
-        if let Some(run) = job.run() {
-            let reason = Interrupted::Cancelled(reason);
-            self.runs
-                .interrupt(io, run, reason, &mut self.jobs, &mut self.readers);
-        }
-        self.apply(io, id, Input::Discard);
-    }
-
-    /// Ends the requests that the permissions no longer allow.
-    pub(crate) fn revise_rights(&mut self, io: &mut Io) {
-        for (id, reader) in self.jobs.revoked_readers(io, &self.readers) {
-            self.readers.dismiss(io, reader, failure::forbidden(), None);
-            self.cancel_unkeyed(io, id, Undelivered::Discarded);
-        }
-    }
-
-    /// Starts no more jobs.
-    pub(crate) fn close(&mut self) {
-        self.lifecycle.close();
-    }
-
-    /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
-    pub(crate) fn drain(&mut self, io: &mut Io) {
-        self.close();
-        for id in self
-            .jobs
-            .select(&|job| self.store.holds(job) || job.attempt().is_some())
-        {
-            self.apply(io, id, Input::Suspend);
-        }
-        self.stop_accepting(io);
-    }
-
-    /// Starts no more jobs, and refuses those that have neither started nor been stored.
-    pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
-        self.close();
-        for id in self.jobs.select(&|job| {
-            !self.store.holds(job) && matches!(job.state, State::Queued | State::Held)
-        }) {
-            self.discard(io, id, shutting_down());
-        }
-    }
-
-    pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
-        self.drain(io);
-        self.lifecycle.handle_terminated();
-        for id in self.hubs.take_all() {
-            self.give_up_attempt(io, id);
-        }
-        self.runs
-            .handle_terminated(io, &mut self.jobs, &mut self.readers);
-        for id in self.jobs.select(&|_| true) {
-            self.complete_controls(io, id);
-        }
-        // No timer fires any more, so a failing store gets its last chance now.
-        self.handle_store_retry();
-    }
-
-    pub(crate) fn wait_idle(&mut self, token: Token) {
-        self.lifecycle.wait_idle(token);
-    }
-
-    fn is_idle(&self) -> bool {
-        self.hubs.is_idle()
-            && self.store.is_idle()
-            && (self.runs.is_empty()
-                || (self.lifecycle.has_terminated() && !self.runs.any_outlives_node()))
     }
 }

@@ -1,14 +1,16 @@
 //! What an attempt has still to report to its hub (specification, 16.3.5 to 16.3.8).
 
+mod unsent_log;
+
 use nacp_link::{Refused, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Outcome, Payload, Text};
 
-use super::unsent_log::{Due, UnsentLog};
 use crate::failure::Failure;
 use crate::ids::JobId;
 use crate::io::{Io, Outstanding, Purpose, Timer, is_transient};
 use crate::record::Header;
 use crate::wire::{self, RESEND_DELAY, Report};
+use unsent_log::{Due, UnsentLog};
 
 #[derive(Debug, Default)]
 pub(super) struct Attempt {

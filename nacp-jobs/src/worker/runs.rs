@@ -289,21 +289,16 @@ impl Runs {
                 }
                 run.current = None;
             }
-            let Some(Output {
-                token,
-                payload,
-                is_part,
-            }) = run.waiting.pop_front()
-            else {
+            let Some(output) = run.waiting.pop_front() else {
                 break;
             };
             let detail = job.detail();
             let item = Item {
-                token,
-                payload,
-                number: is_part.then_some(detail.next_part),
+                token: output.token,
+                payload: output.payload,
+                number: output.is_part.then_some(detail.next_part),
             };
-            if is_part {
+            if output.is_part {
                 detail.next_part = detail.next_part.saturating_add(1);
             } else {
                 detail.progress = Some(item.payload.clone());

@@ -1,5 +1,7 @@
 //! The job handlers, and which job takes each one's next slot.
 
+mod sharing;
+
 use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
@@ -7,7 +9,6 @@ use nacp_link::Answer;
 use nacp_proto::Text;
 
 use super::job::Job;
-use super::sharing::{SharedSlots, Sharing};
 use super::state::State;
 use crate::effect::Effect;
 use crate::failure;
@@ -16,6 +17,8 @@ use crate::io::{Io, Timer};
 use crate::owner::pool::Pool;
 use crate::stream::Streaming;
 use crate::wire::Shared;
+pub use sharing::SharedSlots;
+use sharing::Sharing;
 
 #[derive(Debug, Default)]
 pub(super) struct Slots {

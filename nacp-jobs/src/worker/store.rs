@@ -188,6 +188,7 @@ impl Store {
     }
 
     /// Starts a write if one is due.
+    #[inline]
     pub(super) fn flush(&mut self, io: &mut Io, may_linger: bool) {
         let Some(journal) = &mut self.journal else {
             return;

@@ -107,7 +107,7 @@ impl JobTable {
         Some(job)
     }
 
-    /// Removes all jobs without an outcome, and fails the early responses that wait for a commit.
+    /// Removes every job, and fails the early responses that wait for a commit.
     pub(super) fn abandon(&mut self, io: &mut Io) {
         (self.by_key, self.by_caller) = Default::default();
         for (_, mut job) in std::mem::take(&mut self.jobs) {

@@ -1,20 +1,20 @@
-//! Signals, and the operator's view of jobs (specification, 15.6).
+//! Signals, cancelled requests, and the operator's view of jobs (specification, 15.6).
 
 use nacp_link::{Answer, JobAction, RunningId, Undelivered};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
-use super::Worker;
-use super::state::{Input, State};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, RunId};
 use crate::io::{Io, Timer};
-use crate::mailbox::Mailbox;
+use crate::mailbox::{Interrupted, Mailbox};
 use crate::owner::access;
 use crate::owner::controls::{Operator, PendingControl};
 use crate::record::Field;
 use crate::status::JobInfo;
 use crate::wire::Control;
+use crate::worker::Worker;
+use crate::worker::state::{Input, State};
 
 impl Worker {
     pub(crate) fn handle_signal(
@@ -37,6 +37,42 @@ impl Worker {
         // A signal has no response of its own that could carry the refusal.
         self.readers.dismiss(io, reader, failure::forbidden(), None);
         self.cancel_unkeyed(io, id, Undelivered::Discarded);
+    }
+
+    /// Handles the end of a request's link. Returns `false` if the request is not for a job.
+    pub(crate) fn handle_cancelled(
+        &mut self,
+        io: &mut Io,
+        request: &RunningId,
+        reason: Undelivered,
+    ) -> bool {
+        let Some((reader, id)) = self.readers.find(request) else {
+            return false;
+        };
+        self.readers.detach(reader, reason);
+        self.cancel_unkeyed(io, id, reason);
+        true
+    }
+
+    /// Ends the requests that the permissions no longer allow.
+    pub(crate) fn revise_rights(&mut self, io: &mut Io) {
+        for (id, reader) in self.jobs.revoked_readers(io, &self.readers) {
+            self.readers.dismiss(io, reader, failure::forbidden(), None);
+            self.cancel_unkeyed(io, id, Undelivered::Discarded);
+        }
+    }
+
+    /// A job without a key ends with its request.
+    fn cancel_unkeyed(&mut self, io: &mut Io, id: JobId, reason: Undelivered) {
+        let Some(job) = self.jobs.get(id).filter(|job| job.key.is_none()) else {
+            return;
+        };
+        if let Some(run) = job.run() {
+            let reason = Interrupted::Cancelled(reason);
+            self.runs
+                .interrupt(io, run, reason, &mut self.jobs, &mut self.readers);
+        }
+        self.apply(io, id, Input::Discard);
     }
 
     pub(crate) fn abort_run(&mut self, io: &mut Io, run: RunId) {

@@ -5,9 +5,6 @@ use std::time::Duration;
 use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
-use super::Worker;
-use super::job::{Job, may_pin_buffer};
-use super::state::{Input, State};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, JobKey};
@@ -16,6 +13,9 @@ use crate::owner::access;
 use crate::owner::admission::{self, Admission, Found};
 use crate::owner::keyed::Keyed;
 use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached};
+use crate::worker::Worker;
+use crate::worker::job::{Job, may_pin_buffer};
+use crate::worker::state::{Input, State};
 
 /// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
 const RETURN_PERIOD: Duration = Duration::from_secs(10);
@@ -85,12 +85,8 @@ impl Worker {
         opening: Option<Opening>,
     ) -> Result<(), Answer> {
         self.lifecycle.check_serving()?;
-        let mut job = Job::new(
-            name,
-            None,
-            None,
-            self.jobs.record(io, &self.clock, request, argument),
-        );
+        let record = self.jobs.record(io, &self.clock, request, argument);
+        let mut job = Job::new(name, None, None, record);
         let limit = request
             .options
             .as_ref()

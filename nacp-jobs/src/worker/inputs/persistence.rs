@@ -1,19 +1,20 @@
-//! Storing and restoring jobs (specification, 15.4).
+//! Restoring jobs, and what follows a write (specification, 15.4).
 
 use std::time::Duration;
 
 use nacp_link::Undelivered;
 
-use super::Worker;
-use super::job::Job;
-use super::state::{Input, State};
-use super::suspects::{MAX_STARTS, is_crashing, triage};
 use crate::digest::Digest;
+use crate::effect::Change;
 use crate::failure::Failure;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::journal::Waiter;
 use crate::record::{self, FORMAT, Record, Unfinished};
+use crate::worker::Worker;
+use crate::worker::job::Job;
+use crate::worker::state::{Input, State};
+use crate::worker::suspects::{MAX_STARTS, is_crashing, triage};
 
 impl Worker {
     /// Takes over the contents of a store. Returns whether any job is unfinished.
@@ -148,5 +149,18 @@ impl Worker {
             self.store.close();
             self.jobs.abandon(io);
         }
+    }
+
+    /// Starts a write if one is due.
+    pub(crate) fn flush(&mut self, io: &mut Io) {
+        self.store.flush(io, self.lifecycle.is_serving());
+    }
+
+    pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
+        self.store.flush_early()
+    }
+
+    pub(crate) fn handle_store_retry(&mut self) {
+        self.store.end_backoff();
     }
 }

@@ -3,16 +3,16 @@
 use nacp_link::{Answer, JobAction, Requested, Settlement};
 use nacp_proto::{AppId, Payload, Text};
 
-use super::Worker;
-use super::attempt::Attempt;
-use super::job::Job;
-use super::state::Input;
 use crate::digest::Digest;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
 use crate::owner::keyed::check_key;
 use crate::wire::{Assignment, Lease, Leased};
+use crate::worker::Worker;
+use crate::worker::attempt::Attempt;
+use crate::worker::job::Job;
+use crate::worker::state::Input;
 use crate::{argument, failure};
 
 impl Worker {

@@ -1,16 +1,53 @@
-//! What a running handler calls, and how it ends.
+//! Handlers: their registration, what they call while they run, and how they end.
 
 use nacp_link::{Answer, Token, Undelivered};
-use nacp_proto::Payload;
+use nacp_proto::{Payload, Text};
 
-use super::Worker;
-use super::runs::Output;
-use super::state::{Input, State, Stop};
 use crate::failure::{self, Failure};
-use crate::ids::{JobId, RunId};
+use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::Io;
+use crate::stream::Streaming;
+use crate::worker::Worker;
+use crate::worker::job::Job;
+use crate::worker::runs::Output;
+use crate::worker::slots::SharedSlots;
+use crate::worker::state::{Input, State, Stop};
+use crate::worker::suspects::is_crashing;
 
 impl Worker {
+    pub(crate) fn add_handler(
+        &mut self,
+        io: &mut Io,
+        name: Text,
+        limit: Option<usize>,
+        shared: Option<SharedSlots>,
+    ) -> HandlerId {
+        let handler = self.slots.add_handler(io, name.clone(), limit, shared);
+        // The new handler may decode what the old one could not.
+        let may_retry = |job: &Job| job.name == name && !is_crashing(job);
+        for id in self.jobs.select(&may_retry) {
+            self.release(io, id);
+        }
+        self.resume_restored(io);
+        handler
+    }
+
+    pub(crate) fn has_handler(&self, name: &str) -> bool {
+        self.slots.has_handler(name)
+    }
+
+    pub(crate) fn remove_handler(&mut self, io: &mut Io, name: &str) {
+        self.slots.remove_handler(io, name);
+    }
+
+    pub(crate) fn set_streaming(&mut self, handler: HandlerId, streaming: Streaming) {
+        self.slots.set_streaming(handler, streaming);
+    }
+
+    pub(crate) fn streaming(&self, handler: HandlerId) -> Option<Streaming> {
+        self.slots.streaming(handler)
+    }
+
     pub(crate) fn progress(&mut self, io: &mut Io, run: RunId, payload: &Payload) {
         if let Some((id, job)) = self.runs.job_of(run, &mut self.jobs) {
             job.detail().progress = Some(payload.clone());
@@ -56,11 +93,8 @@ impl Worker {
         if self.lifecycle.is_abandoned() {
             return io.settle(token, Err(Undelivered::Terminated));
         }
-        let Some((id, job)) = self
-            .runs
-            .job_of(run, &mut self.jobs)
-            .filter(|(_, job)| job.key.is_some())
-        else {
+        let job = self.runs.job_of(run, &mut self.jobs);
+        let Some((id, job)) = job.filter(|(_, job)| job.key.is_some()) else {
             return io.settle(token, Ok(()));
         };
         self.runs.checkpoint(run, job, state);
@@ -74,10 +108,8 @@ impl Worker {
     }
 
     pub(crate) fn pause_point(&mut self, io: &mut Io, run: RunId) {
-        if let Some((id, _)) = self
-            .runs
-            .job_of(run, &mut self.jobs)
-            .filter(|(_, job)| job.wants_pause)
+        if let Some((id, job)) = self.runs.job_of(run, &mut self.jobs)
+            && job.wants_pause
         {
             self.apply(io, id, Input::Pause);
         }
@@ -88,9 +120,8 @@ impl Worker {
     }
 
     pub(crate) fn respond(&mut self, io: &mut Io, run: RunId, result: Payload, token: Token) {
-        let Some((id, job)) = self
-            .runs
-            .job_of(run, &mut self.jobs)
+        let job = self.runs.job_of(run, &mut self.jobs);
+        let Some((id, job)) = job
             .filter(|(_, job)| job.attempt().is_none_or(|attempt| !attempt.is_released()))
             .filter(|(_, job)| job.state != State::Stopping(Stop::Timeout))
         else {

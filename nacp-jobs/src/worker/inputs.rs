@@ -1,0 +1,8 @@
+//! Turns requests, handler calls and store results into operations of the parts and transitions of the jobs.
+
+mod admission;
+mod attempts;
+mod control;
+mod handlers;
+mod persistence;
+mod shutdown;

@@ -1,0 +1,68 @@
+//! What becomes of the jobs when the worker shuts down.
+
+use nacp_link::Token;
+
+use crate::io::Io;
+use crate::worker::Worker;
+use crate::worker::job::Job;
+use crate::worker::lifecycle::shutting_down;
+use crate::worker::state::{Input, State};
+
+impl Worker {
+    /// Starts no more jobs.
+    pub(crate) fn close(&mut self) {
+        self.lifecycle.close();
+    }
+
+    /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
+    pub(crate) fn drain(&mut self, io: &mut Io) {
+        self.close();
+        let can_resume = |job: &Job| self.store.holds(job) || job.attempt().is_some();
+        for id in self.jobs.select(&can_resume) {
+            self.apply(io, id, Input::Suspend);
+        }
+        self.stop_accepting(io);
+    }
+
+    /// Starts no more jobs, and refuses those that have neither started nor been stored.
+    pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
+        self.close();
+        let is_refused =
+            |job: &Job| !self.store.holds(job) && matches!(job.state, State::Queued | State::Held);
+        for id in self.jobs.select(&is_refused) {
+            self.discard(io, id, shutting_down());
+        }
+    }
+
+    pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
+        self.drain(io);
+        self.lifecycle.handle_terminated();
+        for id in self.hubs.take_all() {
+            self.give_up_attempt(io, id);
+        }
+        self.runs
+            .handle_terminated(io, &mut self.jobs, &mut self.readers);
+        for id in self.jobs.select(&|_| true) {
+            self.complete_controls(io, id);
+        }
+        // No timer fires any more, so a failing store gets its last chance now.
+        self.handle_store_retry();
+    }
+
+    pub(crate) fn wait_idle(&mut self, token: Token) {
+        self.lifecycle.wait_idle(token);
+    }
+
+    pub(crate) fn notify_idle(&mut self, io: &mut Io) {
+        if self.lifecycle.has_idle_waiters() && self.is_idle() {
+            self.lifecycle.handle_idle(io);
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.hubs.is_idle()
+            && self.store.is_idle()
+            && (self.runs.is_empty()
+                || (self.lifecycle.has_terminated() && !self.runs.any_outlives_node()))
+    }
+}
