@@ -3,18 +3,23 @@
 //! Memory changes at once and the store follows. Whatever another app may rely on waits for the commit as a [`Commit`]. A
 //! write is repeated until it succeeds, so nothing is ever rolled back, and it does not matter whether a failed one took effect.
 //!
-//! Each field of [`Hub`] is a part that owns its state and cannot reach the hub. Only this file, [`requests`] and
-//! [`transitions`] combine them.
+//! Each field of [`Hub`] is a part that owns its state, and this file routes the inputs. What spans several parts is a function in
+//! [`requests`] or [`transitions`] that takes those parts. No module below this one names the hub.
 
 mod attempts;
+mod callers;
 mod catalog;
 mod clock;
 mod config;
 mod deferred;
 mod inputs;
 mod job;
+mod ledger;
+mod pending;
+mod placement;
 mod requests;
 mod retention;
+mod rights;
 mod scheduler;
 mod schedules;
 mod storage;
@@ -24,273 +29,250 @@ mod transitions;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
-use nacp_link::{Answer, Event, Requested, RunningId, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
+use nacp_link::{Answer, Event, Requested, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 
 use crate::directory::Directory;
 use crate::history::QueueInfo;
-use crate::ids::{JobId, ReaderId};
+use crate::ids::JobId;
 use crate::io::{HubPurpose, HubTimer, Io, Purpose};
-use crate::mailbox::Mailbox;
-use crate::owner::controls::{Controls, Operator, PendingControl};
+use crate::owner::controls::Operator;
 use crate::owner::keyed::Keyed;
-use crate::owner::readers::Readers;
-use crate::record::Verdict;
 use crate::schedule::{HubSchedule, ScheduleError};
 use crate::status::JobInfo;
 use crate::wire::{Control, Locate};
-use attempts::{Attempts, Mark};
-use catalog::{Catalog, Segment, Vacancy};
-use clock::Clock;
+use callers::Callers;
+use catalog::Job;
 pub use config::{HubConfig, HubConfigError, HubJob};
-use deferred::{Deferred, Lane};
+use deferred::Lane;
 pub(crate) use inputs::HubInputs;
-use requests::batches::PageReader;
-use requests::reports::LogReader;
-use retention::Retention;
-use scheduler::{Limiter, Scheduler};
+use ledger::{DEADLINE_BATCH, Ledger};
+use pending::{Commit, Read};
+use placement::Placement;
+use requests::abilities::Call;
+use requests::control::{self, Command};
+use requests::{deferring, queries, reports, ticks};
 use schedules::Schedules;
-use storage::Store;
 pub use storage::format::StoreFormat;
 use storage::format::{self, Meta};
 pub use storage::load::{HubIndex, HubPage, HubStoreError};
 use timers::Timers;
-use transitions::lifecycle;
+use transitions::{
+    dependencies, ending, leases, lifecycle, lingering, relay, reserving, restoring, starting,
+    timeouts,
+};
 
 /// The hub's own app may have a request and a status open for each job, and at least so many messages.
 const MIN_OWN_REQUESTS: usize = 16_384;
 
-/// What follows a commit.
-#[derive(Debug)]
-enum Commit {
-    Accept(JobId),
-    Abort(JobId),
-    /// An existing job has joined a batch that may have lost its key.
-    Rejoin(JobId, Text),
-    Forget(Box<Vacancy>),
-    /// The number of an attempt, or its reservation.
-    Start(Mark),
-    /// A start that counts against a rate, and when it was assigned.
-    Paced(Box<Limiter>, u64),
-    /// With the attempt number.
-    Overdue(JobId, u32),
-    /// With the verdict that the job had been given, which an abort can still change.
-    Finish(JobId, Verdict, Answer),
-    Respond(Operator, Answer),
-    /// With the report that has brought it, and when.
-    Checkpoint(JobId, RunningId, u64),
-    Control(JobId, PendingControl),
-    /// An attempt key that a worker may forget, with the job name if the attempt may still be running.
-    Release(AppId, Text, Option<Text>),
-}
-
-impl Commit {
-    /// Returns whether these accept jobs, and otherwise only respond, as to `NApp.enqueue`.
-    fn only_accept(commits: &[Self]) -> bool {
-        let mut others = commits.iter().filter(|it| !matches!(it, Self::Respond(..)));
-        let is_accept = |it: &Self| matches!(it, Self::Accept(_));
-        others.next().is_some_and(is_accept) && others.all(is_accept)
-    }
-}
-
-/// What a read is for.
-#[derive(Debug)]
-enum Read {
-    Inputs {
-        job: JobId,
-        number: u32,
-        /// Whether the job [moves](Store::relocate) with them.
-        moves: bool,
-    },
-    /// The inputs of a job that is reserved under this mark.
-    Reserved {
-        job: JobId,
-        mark: Mark,
-        moves: bool,
-    },
-    Outcome {
-        reader: ReaderId,
-        job: JobId,
-        why: Option<Text>,
-        parts: u64,
-    },
-    Log(Box<LogReader>),
-    Page(Box<PageReader>),
-    /// The records of archived jobs, and the lane that waits for them.
-    Records(Vec<JobId>, Option<Lane>),
-    /// The log that a report appends to.
-    Report(JobId, u32, Box<Requested>),
-    /// Nothing waits for it any more.
-    Abandoned,
-}
-
-impl Read {
-    /// Abandons a read that an operator waits for.
-    fn take_operator(&mut self) -> Option<Operator> {
-        let operator = match self {
-            Self::Log(reader) => reader.operator.clone(),
-            Self::Page(reader) => reader.operator.clone(),
-            Self::Inputs { .. }
-            | Self::Reserved { .. }
-            | Self::Outcome { .. }
-            | Self::Records(..)
-            | Self::Report(..)
-            | Self::Abandoned => return None,
-        };
-        *self = Self::Abandoned;
-        Some(operator)
-    }
-}
-
 #[derive(Debug)]
 pub(crate) struct Hub {
-    config: HubConfig,
-    clock: Clock,
-    store: Store<Commit, Read>,
-    catalog: Catalog,
-    deferred: Deferred,
-    scheduler: Scheduler,
+    ledger: Ledger,
+    placement: Placement,
+    callers: Callers,
     schedules: Schedules,
-    attempts: Attempts,
-    retention: Retention,
-    readers: Readers,
-    /// The signals that wait for each job's worker.
-    mailboxes: HashMap<JobId, Mailbox>,
-    controls: Controls,
     timers: Timers,
-    is_closed: bool,
 }
 
 impl Hub {
     pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, mut index: HubIndex) -> Self {
         index.meta.iter().for_each(Meta::log_format);
         let jobs = index.take_jobs();
-        let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
-        let finished = jobs.iter().filter(|(_, job)| job.stage().is_finished());
-        let finished = finished.map(|(_, job)| (job.record.boot, job.record.at.unwrap_or(0)));
-        let archived = index.archived.segments.values().flat_map(Segment::outcomes);
-        let mut finished = finished.chain(archived).peekable();
-        let has_outcomes = finished.peek().is_some();
-        let ledger = meta.uptime.clone().unwrap_or_default();
         let mut hub = Self {
-            retention: Retention::new(io, config.keep_results, ledger, finished),
-            clock: Clock::new(io.now, unix),
-            store: Store::new(meta, format::run_of(io.node.instance()), index.relocation),
-            catalog: Catalog::new(&config.jobs, &jobs),
-            deferred: Deferred::default(),
-            scheduler: Scheduler::default(),
+            ledger: Ledger::new(io, unix, config, &mut index, &jobs),
+            placement: Placement::default(),
+            callers: Callers::default(),
             schedules: Schedules::default(),
-            attempts: Attempts::default(),
-            readers: Readers::default(),
-            mailboxes: HashMap::new(),
-            controls: Controls::default(),
             timers: Timers::default(),
-            is_closed: false,
-            config,
         };
-        if index.owner.is_some() && index.owner != hub.store.meta.owner {
-            hub.store.meta.owner = index.owner;
-            hub.store.save_meta();
-        }
-        hub.scheduler.set_policies(&hub.config.jobs);
-        for (limiter, date) in index.paces {
-            let age = hub.clock.date(io.now).saturating_sub(date);
-            hub.scheduler.restore_pace(&limiter, age, hub.clock.now(io));
-        }
-        if let segments @ 1.. = index.archived.damaged().count() {
-            tracing::warn!(
-                segments,
-                "rebuilding incomplete or damaged segments from their jobs' records"
-            );
-        }
-        for number in index.archived.damaged() {
-            hub.store.save_members(number, None);
-        }
-        hub.restore_all(io, jobs, &mut index.archived.segments);
-        hub.catalog
-            .restore_archive(index.tuning, index.archived.segments);
-        for (group, losses) in index.losses {
-            hub.restore_losses(io, group, losses);
-        }
-        for name in &hub.store.meta.paused {
-            tracing::warn!(job = %name, "this queue is paused");
-            hub.scheduler.set_paused(name, true);
-        }
-        match hub.config.check_schedules(&hub.config.schedules) {
-            Ok(()) => hub.load_schedules(io, index.cursors),
-            Err(error) => tracing::error!(%error, "running no schedule"),
-        }
-        hub.save_run_time(io);
-        hub.trim(io);
-        if has_outcomes {
-            hub.retention.schedule_save(io);
-        }
-        hub.serve_names(io);
+        hub.restore(io, index, jobs);
         hub
     }
 
+    fn restore(&mut self, io: &mut Io, mut index: HubIndex, jobs: Vec<(JobId, Box<Job>)>) {
+        let Self {
+            ledger,
+            placement,
+            schedules,
+            ..
+        } = self;
+        placement.set_policies(&ledger.config().jobs);
+        for (limiter, date) in index.paces {
+            let age = ledger.clock().date(io.now).saturating_sub(date);
+            placement.restore_pace(&limiter, age, ledger.now(io));
+        }
+        restoring::restore_all(io, ledger, placement, jobs, &mut index.archived.segments);
+        ledger.restore_archive(index.tuning, index.archived.segments);
+        let has_outcomes = ledger.catalog().next_expiry().is_some();
+        for (group, losses) in index.losses {
+            ledger.restore_losses(io, group, losses);
+        }
+        for name in &ledger.store().meta.paused {
+            tracing::warn!(job = %name, "this queue is paused");
+            placement.set_paused(name, true);
+        }
+        match ledger.config().check_schedules(&ledger.config().schedules) {
+            Ok(()) => ticks::load_schedules(io, ledger, schedules, index.cursors),
+            Err(error) => tracing::error!(%error, "running no schedule"),
+        }
+        timeouts::save_run_time(io, ledger, placement);
+        ledger.trim(io);
+        if has_outcomes {
+            ledger.schedule_uptime(io);
+        }
+        self.serve_names(io);
+    }
+
+    /// Borrows the parts that a change of a job's state concerns.
+    const fn parts(&mut self) -> (&mut Ledger, &mut Placement, &mut Callers) {
+        (&mut self.ledger, &mut self.placement, &mut self.callers)
+    }
+
     fn serve_names(&self, io: &mut Io) {
-        for (name, jobs) in self.catalog.unconfigured() {
+        for (name, jobs) in self.ledger.catalog().unconfigured() {
             tracing::warn!(job = %name, jobs, "this name is not configured, but has unfinished jobs; they still need a worker that may offer it");
         }
-        let names = self.catalog.names().cloned().collect();
-        let capacity = self.config.max_jobs.saturating_mul(2).max(MIN_OWN_REQUESTS);
+        let names = self.ledger.catalog().names().cloned().collect();
+        let capacity = self
+            .ledger
+            .config()
+            .max_jobs
+            .saturating_mul(2)
+            .max(MIN_OWN_REQUESTS);
         io.open_loopback(names, Keyed::name_of, capacity);
     }
 
-    /// No timer fires after a shutdown, so a failing store would keep local operators waiting.
+    /// Call it after each read and write. While either fails, no attempt can checkpoint, so that time does not count.
+    fn excuse_store_failure(&mut self, io: &mut Io) {
+        let (now, is_failing) = (self.ledger.now(io), self.ledger.store().error().is_some());
+        if let Some(outage) = self.timers.take_store_outage(now, is_failing) {
+            let (ledger, placement, callers) = self.parts();
+            timeouts::extend_timeouts(io, ledger, placement, callers, outage);
+        }
+    }
+
+    /// Ends the waits that a failing store has made hopeless.
     fn abandon_store(&mut self, io: &mut Io) {
-        self.unblock_lanes(io);
-        if !self.is_closed || self.store.error().is_none() {
-            return;
+        let Self {
+            ledger,
+            placement,
+            callers,
+            schedules,
+            ..
+        } = self;
+        deferring::unblock_lanes(io, ledger, placement, callers, schedules);
+        ledger.abandon(io);
+    }
+
+    /// Does one piece of work, and returns whether there was any. It counts down the `batch_events` that may still be handled.
+    fn step(&mut self, io: &mut Io, batch_events: &mut usize) -> bool {
+        let (ledger, placement, callers) = self.parts();
+        if let Some((read, values)) = ledger.poll_read() {
+            self.complete_read(io, read, values);
+        } else if let Some(receipt) = callers.readers.poll(io) {
+            placement.handle_receipt(io, ledger, callers, receipt);
+        } else if ledger.is_closed() {
+            return false;
+        } else if let Some(app) = placement.poll_worker() {
+            leases::serve_worker(io, ledger, placement, callers, &app);
+        } else if *batch_events > 0
+            && let Some(event) = ledger.poll_batch()
+        {
+            *batch_events -= 1;
+            dependencies::handle_batch_event(io, ledger, placement, callers, event);
+        } else if let Some(name) = placement.poll_name() {
+            starting::assign(io, ledger, placement, callers, &name);
+        } else if ledger.store().can_write()
+            && ledger.store().error().is_none()
+            && let Some((name, quick)) = placement.poll_reservations(ledger.now(io))
+        {
+            reserving::reserve(io, ledger, placement, &name, quick);
+        } else if let Some(jobs) = ledger.refresh_positions(io) {
+            jobs.into_iter().for_each(|id| callers.publish(ledger, id));
+        } else {
+            return false;
         }
-        let (commits, mut reads) = self.store.abandon();
-        let commits = commits.into_iter().filter_map(|commit| {
-            if let Commit::Respond(operator, _)
-            | Commit::Control(_, PendingControl { operator, .. }) = commit
-            {
-                Some(operator)
-            } else {
-                None
-            }
-        });
-        let reads = reads.iter_mut().filter_map(Read::take_operator);
-        for operator in commits.chain(reads) {
-            if let Operator::Local(token) = operator {
-                io.settle(token, Err(Undelivered::Terminated));
-            }
-        }
+        true
+    }
+
+    fn set_timers(&mut self, io: &mut Io) {
+        let next = self.next_deadline(io).filter(|_| !self.ledger.is_closed());
+        let tick =
+            (!self.placement.attempts().workers.is_empty()).then(|| self.ledger.config().tick());
+        self.timers.set(io, self.ledger.clock(), next, tick);
     }
 
     fn next_deadline(&self, io: &Io) -> Option<Instant> {
         let tick = self.schedules.next_date();
-        let tick = tick.filter(|_| !self.deferred.is_busy(&Lane::Ticks));
-        let dates = [self.catalog.next_start(), tick];
+        let tick = tick.filter(|_| !self.ledger.deferred().is_busy(&Lane::Ticks));
+        let dates = [self.ledger.catalog().next_start(), tick];
         let date = dates.into_iter().flatten().min();
-        let unhandled = self.catalog.batches().has_changes().then_some(0);
+        let unhandled = self.ledger.catalog().batches().has_changes().then_some(0);
         let deadlines = [
-            self.catalog.next_deadline(),
-            self.next_trim(),
-            self.scheduler.next_expiry(),
-            self.attempts.reservations.next_review(),
+            self.ledger.catalog().next_deadline(),
+            self.ledger.next_trim(),
+            self.placement.scheduler().next_expiry(),
+            self.placement.attempts().reservations.next_review(),
             unhandled,
         ];
         let deadline = deadlines.into_iter().flatten().min();
-        let deadline = deadline.map(|at| self.clock.instant(at).max(io.now));
+        let deadline = deadline.map(|at| self.ledger.clock().instant(at).max(io.now));
         deadline
             .into_iter()
-            .chain(date.map(|date| self.clock.check_at(io, date)))
+            .chain(date.map(|date| self.ledger.clock().check_at(io, date)))
             .min()
     }
 
+    fn complete_commit(&mut self, io: &mut Io, commit: Commit) {
+        let (ledger, placement, callers) = self.parts();
+        match commit {
+            Commit::Accept(id) => {
+                ledger.confirm_accept(id);
+                callers.publish(ledger, id);
+            }
+            Commit::Abort(id) => {
+                ledger.confirm_abort(id);
+                callers.publish(ledger, id);
+            }
+            Commit::Rejoin(id, batch) => ledger.handle_rejoined(id, batch),
+            Commit::Forget(vacancy) => ledger.forget_batch(&vacancy),
+            Commit::Start(mark) => {
+                if placement.handle_start_committed(mark) {
+                    ledger.note_start(io);
+                }
+            }
+            Commit::Paced(limiter, at) => placement.confirm_pace(&limiter, at, ledger.now(io)),
+            Commit::Overdue(..) if ledger.is_closed() => {}
+            Commit::Overdue(id, number) => {
+                timeouts::time_out(io, ledger, placement, callers, id, number)
+            }
+            Commit::Finish(id, verdict, answer) => lifecycle::handle_finish_committed(
+                io, ledger, placement, callers, id, verdict, &answer,
+            ),
+            Commit::Respond(operator, answer) => operator.respond(io, answer),
+            Commit::Checkpoint(id, report, since) => {
+                reports::confirm_checkpoint(io, ledger, placement, callers, id, &report, since)
+            }
+            Commit::Control(id, control) => callers.await_control(io, ledger, id, control),
+            Commit::Release(worker, key, running) => placement.release(worker, key, running),
+        }
+    }
+
     fn complete_read(&mut self, io: &mut Io, read: Read, mut values: Vec<Option<Payload>>) {
+        let Self {
+            ledger,
+            placement,
+            callers,
+            schedules,
+            ..
+        } = self;
         match read {
             Read::Inputs { job, number, moves } => {
-                self.handle_inputs(io, job, (number, moves), values)
+                let read = (number, moves);
+                starting::handle_inputs(io, ledger, placement, callers, job, read, values)
             }
             Read::Reserved { job, mark, moves } => {
-                self.handle_reserved_inputs(job, (mark, moves), values)
+                reserving::handle_reserved_inputs(ledger, placement, job, (mark, moves), values)
             }
             Read::Outcome {
                 reader,
@@ -299,24 +281,23 @@ impl Hub {
                 parts,
             } => {
                 let answer = format::answer(why, values.pop().flatten());
-                self.readers
-                    .end(reader, lifecycle::ending(job, answer, parts));
-                self.unpin([job]);
+                callers.end(reader, job, answer, parts);
+                ledger.unpin([job]);
             }
             Read::Records(jobs, lane) => {
-                self.handle_records(io, jobs, values);
+                restoring::handle_records(io, ledger, placement, jobs, values);
                 if let Some(lane) = lane {
-                    self.resume(io, &lane);
+                    deferring::resume(io, ledger, placement, callers, schedules, &lane);
                 }
             }
             Read::Abandoned => {}
             Read::Log(reader) => reader.respond(io, format::log(values)),
             Read::Page(reader) => reader.respond(io, values),
             Read::Report(id, number, request) => {
-                if let Some(attempt) = self.attempts.numbered(id, number) {
-                    attempt.log.get_or_insert_with(|| format::log(values));
-                }
-                if let Err(refusal) = self.handle_report(io, &request) {
+                placement.handle_log(id, number, values);
+                if let Err(refusal) =
+                    reports::handle_report(io, ledger, placement, callers, &request)
+                {
                     io.respond(&request.running, refusal);
                 }
             }
@@ -326,70 +307,75 @@ impl Hub {
 
 impl HubInputs for Hub {
     fn owns(&self, name: &str) -> bool {
-        self.catalog.has_name(name)
+        self.ledger.catalog().has_name(name)
     }
 
     fn store_error(&self) -> Option<&str> {
-        self.store.any_error()
+        self.ledger.store().any_error()
     }
 
     fn is_finishing(&self) -> bool {
-        self.is_closed && self.store.is_busy()
+        self.ledger.is_closed() && self.ledger.store().is_busy()
     }
 
     fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
-        Self::list(self, io, app)
+        queries::list(io, &self.ledger, &self.placement, &self.callers, app)
     }
 
     fn queues(&self, now: Instant) -> Vec<QueueInfo> {
-        Self::queues(self, now)
+        queries::queues(&self.ledger, &self.placement, &self.schedules, now)
     }
 
     fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
-        self.clock.set_wall(now, unix);
+        self.ledger.set_wall_clock(now, unix);
     }
 
     fn reconfigure(&mut self, io: &mut Io, config: HubConfig) -> Result<(), HubConfigError> {
-        if self.is_closed {
+        let Self {
+            ledger,
+            placement,
+            callers,
+            schedules,
+            ..
+        } = self;
+        if ledger.is_closed() {
             return Err(HubConfigError::NotRunning);
         }
-        self.config.check_change(&config)?;
-        let timeouts: Vec<_> = self
-            .attempts
+        ledger.config().check_change(&config)?;
+        let timeouts: Vec<_> = placement
+            .attempts()
             .iter()
-            .map(|(id, _)| (id, self.timeout_of(id)))
+            .map(|(id, _)| (id, ledger.timeout_of(id)))
             .collect();
-        self.config = config;
-        self.catalog.set_policies(&self.config.jobs);
-        self.scheduler.set_policies(&self.config.jobs);
+        ledger.set_config(config);
+        placement.set_policies(&ledger.config().jobs);
         for (id, before) in timeouts {
-            self.change_timeout(io, id, before);
+            timeouts::change_timeout(io, ledger, placement, callers, id, before);
         }
-        self.reload_schedules(io);
-        self.trim(io);
+        ticks::reload_schedules(io, ledger, schedules);
+        ledger.trim(io);
         self.serve_names(io);
         Ok(())
     }
 
     fn set_schedules(&mut self, io: &Io, schedules: Vec<HubSchedule>) -> Result<(), ScheduleError> {
-        Self::set_schedules(self, io, schedules)
+        ticks::set_schedules(io, &mut self.ledger, &mut self.schedules, schedules)
     }
 
     fn revise_rights(&mut self, io: &mut Io) {
-        Self::revise_rights(self, io)
+        self.callers.revise_rights(io, &self.ledger)
     }
 
     fn close(&mut self, io: &mut Io) {
-        if !std::mem::replace(&mut self.is_closed, true) {
-            self.save_run_time(io);
+        let (ledger, placement, callers) = self.parts();
+        if ledger.close() {
+            timeouts::save_run_time(io, ledger, placement);
         }
-        for id in self.attempts.reservations.jobs() {
-            self.withdraw_reservation(id);
+        for id in placement.attempts().reservations.jobs() {
+            reserving::withdraw_reservation(ledger, placement, id);
         }
         io.close_loopback();
-        for id in self.controls.jobs() {
-            self.complete_controls(io, id);
-        }
+        callers.complete_all_controls(io, ledger);
         self.abandon_store(io);
     }
 
@@ -401,11 +387,23 @@ impl HubInputs for Hub {
         argument: (&Payload, Option<&Headers>),
         operator: Operator,
     ) {
-        Self::serve(self, io, app, ability, argument, operator)
+        let Self {
+            ledger,
+            placement,
+            callers,
+            schedules,
+            ..
+        } = self;
+        let call = Call {
+            app,
+            ability,
+            argument,
+        };
+        deferring::serve(io, ledger, placement, callers, schedules, call, operator);
     }
 
     fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
-        Self::locate(self, io, request, locate)
+        deferring::locate(io, &mut self.ledger, request, locate)
     }
 
     fn control(
@@ -416,17 +414,17 @@ impl HubInputs for Hub {
         operator: &Operator,
         is_local: &dyn Fn(&Io) -> bool,
     ) -> bool {
-        if self.is_behind(app) && !is_local(io) {
-            self.defer_control(io, app, control, signal.clone(), operator.clone());
-        } else if let Some(id) = self.find_unfinished(io, app, control) {
-            Self::control(
-                self,
-                io,
-                app,
-                (id, control),
-                signal.clone(),
-                operator.clone(),
-            );
+        let (ledger, placement, callers) = self.parts();
+        let command = Command {
+            app,
+            control,
+            signal,
+            operator,
+        };
+        if ledger.is_behind(app) && !is_local(io) {
+            deferring::defer_control(io, ledger, placement, callers, command);
+        } else if let Some(id) = callers.find_unfinished(io, ledger, app, control) {
+            control::serve(io, ledger, placement, callers, id, command);
         } else {
             return false;
         }
@@ -434,7 +432,8 @@ impl HubInputs for Hub {
     }
 
     fn handle_report(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
-        Self::handle_report(self, io, request)
+        let (ledger, placement, callers) = self.parts();
+        reports::handle_report(io, ledger, placement, callers, request)
     }
 
     #[expect(
@@ -442,20 +441,29 @@ impl HubInputs for Hub {
         reason = "the hub needs no other events"
     )]
     fn intercept(&mut self, io: &mut Io, event: &Event) -> bool {
+        let (ledger, placement, callers) = self.parts();
         match event {
             Event::Request(request) if request.kind == RequestKind::Event => {
-                return self.handle_request(io, request);
+                return deferring::handle_request(io, ledger, placement, callers, request);
             }
             Event::Signal {
                 running,
                 from,
                 signal,
-            } => return self.handle_signal(io, running, from, signal),
-            Event::Cancelled { running, reason } => return self.handle_cancelled(running, *reason),
-            Event::Abandoned { running, .. } => return self.handle_abandoned(io, running),
+            } => {
+                return control::handle_signal(
+                    io, ledger, placement, callers, running, from, signal,
+                );
+            }
+            Event::Cancelled { running, reason } => {
+                return deferring::handle_cancelled(ledger, callers, running, *reason);
+            }
+            Event::Abandoned { running, .. } => {
+                return deferring::handle_abandoned(io, ledger, callers, running);
+            }
             Event::Process { token, payload, .. } => {
                 return attempt_of(io, *token)
-                    .map(|id| self.handle_progress(io, id, payload))
+                    .map(|id| relay::handle_progress(io, ledger, placement, callers, id, payload))
                     .is_some();
             }
             Event::Told {
@@ -464,21 +472,24 @@ impl HubInputs for Hub {
                 what,
                 payload,
             } => {
+                let told = (*what, payload);
                 return attempt_of(io, *token)
-                    .map(|id| self.handle_told(io, id, *what, payload, running))
+                    .map(|id| relay::handle_told(io, ledger, placement, callers, id, told, running))
                     .is_some();
             }
             // The worker's readers share these purposes. Each side ignores the other's ids.
             Event::Settled { token, settlement } => match io.purpose(*token) {
-                Some(&Purpose::Status(reader)) => {
-                    self.readers.handle_status_settled(io, reader, settlement)
-                }
+                Some(&Purpose::Status(reader)) => callers
+                    .readers
+                    .handle_status_settled(io, reader, settlement),
                 Some(&Purpose::Item(reader)) => {
-                    self.readers.handle_item_settled(io, reader, settlement)
+                    callers.readers.handle_item_settled(io, reader, settlement)
                 }
                 _ => {}
             },
-            Event::Link(change) if !self.is_closed => self.handle_link(io, change),
+            Event::Link(change) if !ledger.is_closed() => {
+                leases::handle_link(io, ledger, placement, callers, change)
+            }
             Event::Terminated => self.close(io),
             _ => {}
         }
@@ -492,158 +503,113 @@ impl HubInputs for Hub {
         settlement: Settlement,
         was_sent: bool,
     ) {
-        if self.is_closed || settlement.undelivered() == Some(Undelivered::Terminated) {
+        let (ledger, placement, callers) = self.parts();
+        if ledger.is_closed() || settlement.undelivered() == Some(Undelivered::Terminated) {
             return;
         }
         match purpose {
-            HubPurpose::Attempt(id) => self.handle_attempt_settled(io, id, settlement, was_sent),
-            HubPurpose::Lease(worker, is_listed) => {
-                self.handle_lease_settled(io, &worker, is_listed, &settlement)
-            }
+            HubPurpose::Attempt(id) => ending::handle_attempt_settled(
+                io, ledger, placement, callers, id, settlement, was_sent,
+            ),
+            HubPurpose::Lease(ref app, is_listed) => leases::handle_lease_settled(
+                io,
+                ledger,
+                placement,
+                callers,
+                app,
+                is_listed,
+                &settlement,
+            ),
             HubPurpose::Signal(id) if settlement != Settlement::Delivered => {
-                self.handle_signal_lost(io, id)
+                placement.handle_signal_lost(io, ledger, id)
             }
             HubPurpose::Reported(id) if settlement == Settlement::Delivered => {
-                self.handle_reported(id)
+                ledger.handle_reported(id)
             }
             HubPurpose::Stop(orphan) if settlement.undelivered().is_some() => {
                 let (worker, name, key) = *orphan;
-                self.attempts.workers.add_orphan(worker, name, key);
+                placement.add_orphan(worker, name, key);
             }
             HubPurpose::Stop(orphan) => {
                 let (worker, _, key) = *orphan;
-                self.end_lingering(io, &worker, |id| format::job_of_attempt(&key) == Some(id));
+                let has_stopped = |id| format::job_of_attempt(&key) == Some(id);
+                lingering::end_lingering(io, ledger, placement, callers, &worker, &has_stopped);
             }
             HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
         }
     }
 
     fn handle_room(&mut self, io: &mut Io, app: &AppId) {
-        self.readers.unblock(io, app);
-        self.attempts.workers.change(app);
+        self.callers.readers.unblock(io, app);
+        self.placement.handle_room(app);
     }
 
     fn fire(&mut self, io: &mut Io, directory: &Directory, timer: HubTimer) {
-        if self.is_closed {
+        let Self {
+            ledger,
+            placement,
+            callers,
+            schedules,
+            timers,
+        } = self;
+        if ledger.is_closed() {
             return;
         }
-        self.excuse_stall(io);
+        timeouts::excuse_stall(io, ledger, placement, callers, timers);
         match timer {
-            HubTimer::Tick => self.handle_tick(io, directory),
-            HubTimer::Uptime => self.save_uptime(io),
-            HubTimer::Deadline => self.handle_deadlines(io),
-            HubTimer::Worker(app) => {
-                if let Some(worker) = self.attempts.workers.change(&app) {
-                    worker.end_delay();
-                }
+            HubTimer::Tick => {
+                leases::handle_tick(io, ledger, placement, callers, timers, directory)
             }
-            HubTimer::Positions(name) => self.catalog.unthrottle(name),
-            HubTimer::Control(id) => self.complete_controls(io, id),
-            HubTimer::WriteRetry => self.store.retry_write(),
-            HubTimer::ReadRetry => self.store.retry_read(),
+            HubTimer::Uptime => ledger.save_uptime(io),
+            HubTimer::Deadline => {
+                ticks::handle_due(io, ledger, placement, callers, schedules);
+                lifecycle::handle_deadlines(io, ledger, placement, callers);
+            }
+            HubTimer::Worker(app) => placement.end_delay(&app),
+            HubTimer::Positions(name) => ledger.unthrottle(name),
+            HubTimer::Control(id) => callers.complete_controls(io, ledger, id),
+            HubTimer::WriteRetry => ledger.retry_write(),
+            HubTimer::ReadRetry => ledger.retry_read(),
         }
     }
 
     fn handle_checked(&mut self, result: Result<(), &str>) {
-        self.store.handle_checked(result);
+        self.ledger.handle_checked(result);
     }
 
     fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
-        let commits = self.store.handle_written(io, result);
+        let commits = self.ledger.handle_written(io, result);
         self.excuse_store_failure(io);
         for commit in commits {
-            match commit {
-                Commit::Accept(id) => {
-                    self.catalog.regain(id);
-                    self.confirm(id, |job| job.is_accepted = true);
-                }
-                Commit::Rejoin(id, batch) => {
-                    self.catalog.batches_mut().set_joining(id, batch, false);
-                    self.catalog.regain(id);
-                }
-                Commit::Forget(vacancy) => self.catalog.batches_mut().forget(&vacancy),
-                Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
-                Commit::Start(mark) => self.handle_start_committed(io, mark),
-                Commit::Paced(limiter, at) => {
-                    let now = self.clock.now(io);
-                    self.scheduler.confirm_start(&limiter, at, now)
-                }
-                Commit::Overdue(..) if self.is_closed => {}
-                Commit::Overdue(id, number) => self.time_out(io, id, number),
-                Commit::Finish(id, verdict, answer) => {
-                    self.handle_finish_committed(io, id, verdict, &answer)
-                }
-                Commit::Respond(operator, answer) => operator.respond(io, answer),
-                Commit::Checkpoint(id, report, since) => {
-                    self.confirm_checkpoint(io, id, &report, since)
-                }
-                Commit::Control(id, control) => self.await_control(io, id, control),
-                Commit::Release(worker, key, running) => {
-                    self.attempts.workers.release(worker, key, running)
-                }
-            }
+            self.complete_commit(io, commit);
         }
-        for id in self.store.blocking_jobs() {
-            self.discard_oversized(io, id);
+        let (ledger, placement, callers) = self.parts();
+        for id in ledger.store().blocking_jobs() {
+            lifecycle::discard_oversized(io, ledger, placement, callers, id);
         }
         self.abandon_store(io);
     }
 
     fn handle_read(&mut self, io: &mut Io, result: Result<Vec<Option<Vec<u8>>>, String>) {
-        self.store.handle_read(io, result);
-        self.refuse_exports(io);
+        self.ledger.handle_read(io, result);
         self.excuse_store_failure(io);
         self.abandon_store(io);
     }
 
     fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>) {
-        if !self.is_closed {
+        let (ledger, placement, callers) = self.parts();
+        if !ledger.is_closed() {
             for app in members.into_iter().flatten() {
-                self.handle_member(io, directory, app);
+                leases::handle_member(io, ledger, placement, callers, directory, app);
             }
         }
-        let mut batch_events = 0..lifecycle::DEADLINE_BATCH;
-        loop {
-            if let Some((read, values)) = self.store.poll_read() {
-                self.complete_read(io, read, values);
-            } else if let Some(receipt) = self.readers.poll(io) {
-                self.handle_receipt(io, receipt);
-            } else if self.is_closed {
-                break;
-            } else if let Some(app) = self.attempts.workers.poll_changed() {
-                self.serve_worker(io, &app);
-            } else if !batch_events.is_empty()
-                && let Some(event) = self.catalog.batches_mut().poll()
-            {
-                batch_events.next();
-                self.handle_batch_event(io, event);
-            } else if let Some(name) = self.scheduler.poll_changed() {
-                self.assign(io, &name);
-            } else if self.store.can_write()
-                && self.store.error().is_none()
-                && let Some((name, quick)) =
-                    self.attempts.reservations.poll_changed(self.clock.now(io))
-            {
-                self.reserve(io, &name, quick);
-            } else if let Some(jobs) = self.catalog.refresh_positions(io) {
-                jobs.into_iter().for_each(|id| self.publish(id));
-            } else {
-                break;
-            }
+        let mut batch_events = DEADLINE_BATCH;
+        while self.step(io, &mut batch_events) {}
+        while let Some((limiter, age)) = self.placement.poll_pace(self.ledger.now(io)) {
+            self.ledger.save_pace(io, &limiter, age);
         }
-        while let Some((limiter, age)) = self.scheduler.poll_pace(self.clock.now(io)) {
-            let date = age.map(|age| self.clock.date(io.now).saturating_sub(age));
-            self.store.save_pace(&limiter, date);
-        }
-        if self.store.can_write() {
-            self.prepare_write(io);
-        }
-        let only_accepts = |commits: &[Commit]| !self.is_closed && Commit::only_accept(commits);
-        self.store
-            .flush(io, self.catalog.unfinished_jobs(), only_accepts);
-        let next = self.next_deadline(io).filter(|_| !self.is_closed);
-        let tick = (!self.attempts.workers.is_empty()).then(|| self.config.tick());
-        self.timers.set(io, &self.clock, next, tick);
+        self.ledger.flush(io);
+        self.set_timers(io);
     }
 }
 

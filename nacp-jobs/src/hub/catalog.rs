@@ -40,7 +40,7 @@ use dates::Dates;
 use ids::IdIndex;
 pub(super) use lookup::{Lookup, Unread};
 pub(super) use losses::{Empty, Losses};
-pub(super) use segment::Segment;
+pub(super) use segment::{Member, PastAttempts, Segment};
 pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order, history_window};
 pub(super) use stub::{Outline, Stub};
 

@@ -1,11 +1,13 @@
 //! What callers, operators and workers ask of a hub.
 
+pub(super) mod abilities;
 mod admission;
-pub(super) mod batches;
-mod control;
-mod deferring;
+mod batches;
+pub(super) mod control;
+pub(super) mod deferring;
 mod empty;
 mod options;
-mod queries;
+pub(super) mod queries;
 pub(super) mod reports;
 mod selections;
+pub(super) mod ticks;

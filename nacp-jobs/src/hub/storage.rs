@@ -360,8 +360,12 @@ impl<C, R> Store<C, R> {
     }
 
     /// Reads values of several jobs. Without a field, the value is `None`.
-    pub(super) fn read_many(&mut self, values: Vec<(JobId, &Record, Option<Field>)>, read: R) {
-        let entries = values.into_iter().map(|(id, record, field)| {
+    pub(super) fn read_many<'a>(
+        &mut self,
+        values: impl Iterator<Item = (JobId, &'a Record, Option<Field>)>,
+        read: R,
+    ) {
+        let entries = values.map(|(id, record, field)| {
             field.map_or_else(Entry::default, |field| Entry::of(id, record, field))
         });
         self.read_entries(entries, read);

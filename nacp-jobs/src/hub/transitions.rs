@@ -1,16 +1,13 @@
 //! Moves jobs from state to state: after a request, a commit, a timer or a worker's response.
 
-mod archiving;
-mod deleting;
-mod dependencies;
-mod ending;
-mod leases;
+pub(super) mod dependencies;
+pub(super) mod ending;
+pub(super) mod leases;
 pub(super) mod lifecycle;
-mod lingering;
-mod oversized;
-mod relay;
-mod reserving;
-mod starting;
-pub(super) mod ticks;
-mod timeouts;
-mod unconfirmed;
+pub(super) mod lingering;
+pub(super) mod relay;
+pub(super) mod reserving;
+pub(super) mod restoring;
+pub(super) mod starting;
+pub(super) mod timeouts;
+pub(super) mod unconfirmed;

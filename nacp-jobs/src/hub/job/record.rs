@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use nacp_link::{JobAccess, JobAction};
+use nacp_link::{Answer, JobAccess, JobAction};
 use nacp_proto::{AppId, MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +10,7 @@ use super::blame::Tally;
 use super::plan::{Dependency, Plan};
 use super::reservation::Reservation;
 use crate::digest::Digest;
+use crate::failure::Failure;
 use crate::history::{AttemptEnd, AttemptInfo, JobStage};
 use crate::hub::scheduler::{Needs, Ticket};
 use crate::ids::{JobId, JobKey};
@@ -20,6 +21,8 @@ const HISTORY: usize = 10;
 
 /// A success keeps an argument of so many bytes, which is no more than its record may take.
 const SMALL_ARGUMENT: u64 = 1024;
+
+const MAX_ERROR_BYTES: usize = 512;
 
 /// The values of a job, which stay in the store until they are needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -381,4 +384,12 @@ impl Record {
     pub(in crate::hub) fn set_submission(&mut self, submission: SubmissionId) {
         self.submission = (submission != (self.id.clone(), 0)).then(|| Box::new(submission));
     }
+}
+
+/// Returns the start of an error message, for lists.
+pub(in crate::hub) fn error_text(answer: &Answer) -> Option<String> {
+    let why = answer.why()?;
+    let error = Failure::read(answer.payload()).error;
+    let text = if error.is_empty() { why } else { &error };
+    Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned())
 }

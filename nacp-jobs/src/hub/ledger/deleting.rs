@@ -1,20 +1,23 @@
 //! Deletes outcomes: when they expire, when a limit evicts them, and for operators (specification, 16.1.7).
 
-use super::lifecycle::DEADLINE_BATCH;
-use crate::hub::Hub;
+use super::{DEADLINE_BATCH, Ledger};
 use crate::hub::catalog::{Departure, groups_of};
 use crate::hub::storage::keys::Location;
 use crate::ids::JobId;
 use crate::io::Io;
 
-impl Hub {
+impl Ledger {
     pub(in crate::hub) fn save_uptime(&mut self, io: &mut Io) {
         self.store.meta.uptime = Some(self.retention.ledger(io));
         self.store.save_meta();
         self.retention.schedule_save(io);
     }
 
-    pub(in crate::hub) fn delete(&mut self, io: &Io, id: JobId, departure: Departure) {
+    pub(in crate::hub) fn schedule_uptime(&self, io: &mut Io) {
+        self.retention.schedule_save(io);
+    }
+
+    pub(super) fn delete(&mut self, io: &Io, id: JobId, departure: Departure) {
         // A replaced outcome must not leave the store before its replacement is there.
         if departure != Departure::Replaced
             && let Some(location) = Location::find(&self.catalog, id)

@@ -1,0 +1,209 @@
+//! A hub's jobs in memory and in the store, with the limits and the clock under which they are kept.
+//!
+//! Others get only shared references to the catalog and the store. Each operation that changes a record also saves it, except for
+//! those in [`unsaved`].
+
+mod batches;
+mod deleting;
+mod lanes;
+mod reading;
+mod records;
+mod restoring;
+mod unsaved;
+mod writing;
+
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+use nacp_link::Answer;
+use nacp_proto::{AppId, Text};
+
+use super::catalog::{Catalog, Job};
+use super::clock::Clock;
+use super::config::HubConfig;
+use super::deferred::Deferred;
+use super::job::record::Record;
+use super::job::state::State;
+use super::pending::{Commit, Read};
+use super::retention::Retention;
+use super::storage::Store;
+use crate::failure::{self, Failure};
+use crate::ids::JobId;
+use crate::io::Io;
+use crate::owner::admission;
+use crate::owner::controls::Operator;
+use crate::schedule::HubSchedule;
+
+/// The deadlines handled before other work gets a turn.
+pub(super) const DEADLINE_BATCH: usize = 1024;
+
+#[derive(Debug)]
+pub(super) struct Ledger {
+    config: HubConfig,
+    clock: Clock,
+    catalog: Catalog,
+    store: Store<Commit, Read>,
+    deferred: Deferred,
+    retention: Retention,
+    is_closed: bool,
+}
+
+/// What a job takes over from the one that it replaces. The key stays in its batches, whose results would otherwise lack it.
+#[derive(Debug, Default)]
+pub(super) struct Inherited {
+    pub(super) batches: Box<[Text]>,
+    pub(super) order: Option<NonZeroU64>,
+}
+
+impl Ledger {
+    pub(super) const fn config(&self) -> &HubConfig {
+        &self.config
+    }
+
+    pub(super) const fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    pub(super) const fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    pub(super) const fn store(&self) -> &Store<Commit, Read> {
+        &self.store
+    }
+
+    pub(super) const fn deferred(&self) -> &Deferred {
+        &self.deferred
+    }
+
+    pub(super) const fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// As [`Clock::now`].
+    pub(super) fn now(&self, io: &Io) -> u64 {
+        self.clock.now(io)
+    }
+
+    /// As [`Catalog::get`].
+    pub(super) fn job(&self, id: JobId) -> Option<&Job> {
+        self.catalog.get(id)
+    }
+
+    pub(super) fn record(&self, id: JobId) -> Option<&Record> {
+        Some(&self.catalog.get(id)?.record)
+    }
+
+    pub(super) fn state(&self, id: JobId) -> Option<State> {
+        self.catalog.state(id)
+    }
+
+    pub(super) fn timeout_of(&self, id: JobId) -> Option<Duration> {
+        let name = &self.catalog.get(id)?.record.name;
+        self.catalog.policy(name)?.attempt_timeout
+    }
+
+    pub(super) fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
+        self.clock.set_wall(now, unix);
+    }
+
+    pub(super) fn set_config(&mut self, config: HubConfig) {
+        self.config = config;
+        self.catalog.set_policies(&self.config.jobs);
+    }
+
+    pub(super) fn set_schedules(&mut self, schedules: Vec<HubSchedule>) {
+        self.config.schedules = schedules;
+    }
+
+    /// Refuses all further requests. Returns whether it was open.
+    pub(super) const fn close(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_closed, true)
+    }
+
+    /// As [`Catalog::pop_due`].
+    pub(super) fn pop_due(&mut self, now: u64, date: u64) -> Option<JobId> {
+        self.catalog.pop_due(now, date)
+    }
+
+    /// As [`Catalog::refresh_positions`].
+    pub(super) fn refresh_positions(&mut self, io: &mut Io) -> Option<Vec<JobId>> {
+        self.catalog.refresh_positions(io)
+    }
+
+    pub(super) fn unthrottle(&mut self, name: Text) {
+        self.catalog.unthrottle(name);
+    }
+
+    pub(super) fn check_name(&self, name: &str) -> Result<(), Answer> {
+        let policy = self.catalog.policy(name);
+        policy.map(drop).ok_or_else(|| failure::unknown_job(name))
+    }
+
+    pub(super) fn check_capacity(
+        &self,
+        caller: &AppId,
+        name: &str,
+        bytes: usize,
+    ) -> Result<(), Answer> {
+        self.check_name(name)?;
+        self.config
+            .check_size("argument", bytes)
+            .map_err(|error| Failure::new(error).answer("limit-reached"))?;
+        self.check_store()?;
+        let (config, used) = (&self.config, self.catalog.usage(caller));
+        admission::check_limits(
+            "the queue is full: the hub's",
+            [
+                ("max_jobs", used.jobs + 1, config.max_jobs as u64),
+                (
+                    "max_jobs_per_caller",
+                    used.of_caller + 1,
+                    config.max_jobs_per_caller as u64,
+                ),
+                (
+                    "max_job_bytes",
+                    used.bytes + bytes as u64,
+                    config.max_job_bytes,
+                ),
+            ],
+        )
+    }
+
+    /// Refuses work that would pile up in memory behind a failing store.
+    pub(super) fn check_store(&self) -> Result<(), Answer> {
+        let error = match self.store.error() {
+            _ if self.is_closed => "the hub is shutting down".to_owned(),
+            Some(error) => format!("the job store is failing: {error}"),
+            None => return Ok(()),
+        };
+        Err(Failure::new(error).unavailable().rejected())
+    }
+
+    /// As [`check_store`](Self::check_store), for a request that only reads. An operator exports from a full store before deleting.
+    pub(super) fn check_reads(&self) -> Result<(), Answer> {
+        match self.is_closed || self.store.is_read_failing() {
+            true => self.check_store(),
+            false => Ok(()),
+        }
+    }
+
+    /// A hub that has been fenced and does not know it yet must not claim that a job is missing or different, so a final
+    /// refusal waits for a write.
+    pub(super) fn refuse(&mut self, io: &mut Io, operator: Operator, refusal: Answer) {
+        if matches!(refusal.why(), Some("forbidden" | "limit-reached")) {
+            return operator.respond(io, refusal);
+        }
+        match self.check_store() {
+            Ok(()) => self.store.after_commit(Commit::Respond(operator, refusal)),
+            Err(unavailable) => operator.respond(io, unavailable),
+        }
+    }
+
+    /// Refuses a request that needs records which the failing store cannot give.
+    pub(super) fn refuse_unread(&mut self, io: &mut Io, operator: Operator) {
+        if let Err(unavailable) = self.check_store() {
+            operator.respond(io, unavailable);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Builds the ledger from a store.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Ledger;
+use crate::hub::catalog::{Catalog, Group, Job, Losses, Member, PastAttempts, Segment, Tuning};
+use crate::hub::clock::Clock;
+use crate::hub::config::HubConfig;
+use crate::hub::deferred::Deferred;
+use crate::hub::job::blame;
+use crate::hub::job::state::State;
+use crate::hub::retention::Retention;
+use crate::hub::storage::Store;
+use crate::hub::storage::format::{self, Meta};
+use crate::hub::storage::load::HubIndex;
+use crate::ids::JobId;
+use crate::io::Io;
+
+impl Ledger {
+    /// Takes what describes the store from `index`. The `jobs` must then be [restored](Self::restore).
+    pub(in crate::hub) fn new(
+        io: &Io,
+        unix: Duration,
+        config: HubConfig,
+        index: &mut HubIndex,
+        jobs: &[(JobId, Box<Job>)],
+    ) -> Self {
+        let meta = index.meta.take();
+        let meta = meta.unwrap_or_else(|| Meta::new(io.node.instance()));
+        let finished = jobs.iter().filter(|(_, job)| job.stage().is_finished());
+        let finished = finished.map(|(_, job)| (job.record.boot, job.record.at.unwrap_or(0)));
+        let archived = index.archived.segments.values().flat_map(Segment::outcomes);
+        let uptime = meta.uptime.clone().unwrap_or_default();
+        let relocation = std::mem::take(&mut index.relocation);
+        let mut store = Store::new(meta, format::run_of(io.node.instance()), relocation);
+        if index.owner.is_some() && index.owner != store.meta.owner {
+            store.meta.owner = index.owner.take();
+            store.save_meta();
+        }
+        if let segments @ 1.. = index.archived.damaged().count() {
+            tracing::warn!(
+                segments,
+                "rebuilding incomplete or damaged segments from their jobs' records"
+            );
+        }
+        for number in index.archived.damaged() {
+            store.save_members(number, None);
+        }
+        Self {
+            retention: Retention::new(io, config.keep_results, uptime, finished.chain(archived)),
+            clock: Clock::new(io.now, unix),
+            catalog: Catalog::new(&config.jobs, jobs),
+            deferred: Deferred::default(),
+            is_closed: false,
+            store,
+            config,
+        }
+    }
+
+    /// Returns a stored job's deadline. The wall clock may have stepped, or the options changed, since its record was written.
+    pub(in crate::hub) fn restored_deadline(&self, io: &Io, job: &Job) -> Option<u64> {
+        let (record, policy) = (&job.record, self.catalog.policy(&job.record.name));
+        let since = |date: u64| {
+            record
+                .at
+                .map(|at| Duration::from_millis(at.saturating_sub(date)))
+        };
+        let now = self.clock.date(io.now);
+        let left = match job.state() {
+            State::Finished(_) => Some(self.retention.remaining(
+                record.boot,
+                record.at.unwrap_or(0),
+                now,
+            )),
+            State::Delayed => {
+                let delay = policy.map(|policy| policy.delay_before(record.failures));
+                let longest = blame::jittered(delay.unwrap_or_default(), u16::MAX);
+                Some(since(now).unwrap_or_default().min(longest))
+            }
+            State::Running | State::Unconfirmed => policy
+                .and_then(|policy| policy.attempt_timeout)
+                .map(|whole| {
+                    let left = self.store.meta.seen.and_then(since).unwrap_or(whole);
+                    // The attempt may have finished in time while no hub was running, so its worker gets a lease to return.
+                    left.min(whole).max(self.config.lease)
+                }),
+            State::Queued
+            | State::Blocked
+            | State::Scheduled
+            | State::Waiting
+            | State::Held
+            | State::Starting
+            | State::Paused
+            | State::Overdue
+            | State::Stopping
+            | State::Committing(..) => None,
+        };
+        left.map(|left| self.clock.after(io, left))
+    }
+
+    /// Adds a stored job, with its [deadline](Self::restored_deadline).
+    pub(in crate::hub) fn restore(
+        &mut self,
+        io: &Io,
+        id: JobId,
+        mut job: Box<Job>,
+        deadline: Option<u64>,
+    ) {
+        if let Some(due) = deadline.filter(|_| job.state() == State::Running) {
+            job.record.at = Some(self.clock.date_of(due));
+            self.store.save(id, &job.record);
+        }
+        let deadline = deadline.filter(|_| job.state() != State::Unconfirmed);
+        self.catalog.insert(io, id, job, deadline);
+    }
+
+    /// Counts the outcomes of a stored segment.
+    pub(in crate::hub) fn restore_outcomes(
+        &mut self,
+        io: &Io,
+        segment: &mut Segment,
+    ) -> PastAttempts {
+        let date = self.clock.date(io.now);
+        let expiry = |boot, at| {
+            self.clock
+                .after(io, self.retention.remaining(boot, at, date))
+        };
+        self.catalog.restore_outcomes(io, segment, expiry)
+    }
+
+    pub(in crate::hub) fn restore_member(&mut self, member: Member<'_>) {
+        self.catalog.restore_member(member);
+    }
+
+    pub(in crate::hub) fn restore_archive(
+        &mut self,
+        tuning: Tuning,
+        segments: BTreeMap<u32, Segment>,
+    ) {
+        self.catalog.restore_archive(tuning, segments);
+    }
+
+    /// Adds what a batch has stored. Call it once all jobs are restored.
+    pub(in crate::hub) fn restore_losses(&mut self, io: &Io, group: Group, losses: Losses) {
+        let (boot, date) = (self.retention.boot(), self.clock.date(io.now));
+        let left = losses
+            .empty
+            .as_ref()
+            .map(|it| self.retention.remaining(boot, it.since, date));
+        let expiry = left.map(|left| self.clock.after(io, left));
+        // A full store is given losses ahead of its format.
+        self.store.require_format(4);
+        for id in self
+            .catalog
+            .batches_mut()
+            .restore_losses(group, losses, expiry)
+        {
+            self.catalog.regain(id);
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Sends an attempt's request and signals to its worker (specification, 16.1.5 and 16.3).
+
+use nacp_link::{Refused, Request};
+use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
+
+use super::{Placement, Sent};
+use crate::hub::attempts::{Channel, Kind};
+use crate::hub::ledger::Ledger;
+use crate::ids::JobId;
+use crate::io::{HubPurpose, Io, Purpose, is_transient};
+use crate::mailbox::Mailbox;
+use crate::wire::{self, Assignment};
+
+impl Placement {
+    /// Notes that an attempt has a request or a signal to send.
+    pub(in crate::hub) fn schedule(&mut self, id: JobId) {
+        self.attempts.schedule(id);
+    }
+
+    /// Returns a worker's next attempt with something to send, and whether the worker is a plain one.
+    pub(in crate::hub) fn poll_ready(&mut self, app: &AppId) -> Option<(JobId, bool)> {
+        let worker = self
+            .attempts
+            .workers
+            .change(app)
+            .filter(|it| it.is_synced)?;
+        Some((worker.ready.pop_first()?, worker.kind == Some(Kind::Plain)))
+    }
+
+    /// Keeps an attempt [ready](Self::poll_ready) whose message the link has refused.
+    pub(in crate::hub) fn put_back(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        id: JobId,
+        refused: &Refused,
+    ) {
+        let worker = self.attempts.workers.change_or_insert(app);
+        worker.ready.insert(id);
+        if *refused != Refused::Full {
+            worker.back_off(io, app);
+        }
+    }
+
+    /// Sends an attempt's request, if that is due.
+    pub(in crate::hub) fn send_request(
+        &mut self,
+        io: &mut Io,
+        ledger: &Ledger,
+        id: JobId,
+        is_plain: bool,
+    ) -> Result<Option<Sent>, Refused> {
+        let (Some(attempt), Some(job)) = (self.attempts.get_mut(id), ledger.job(id)) else {
+            return Ok(None);
+        };
+        let inputs = match &attempt.channel {
+            Channel::Preparing {
+                is_committed: true,
+                inputs: Some(inputs),
+            } => Some(inputs),
+            Channel::Preparing { .. } | Channel::Attached { .. } => return Ok(None),
+            Channel::Detached => None,
+        };
+        let (record, is_join) = (&job.record, inputs.is_none());
+        let mut request = join_request(&attempt.worker, &record.name, &attempt.key);
+        if let Some(inputs) = inputs {
+            request.headers = inputs.headers.clone();
+            (request.target, request.payload) = if is_plain {
+                (record.name.clone(), inputs.argument.clone())
+            } else {
+                let assignment = Assignment {
+                    name: record.name.clone(),
+                    key: record.key.clone(),
+                    number: attempt.number,
+                    parts: record.parts,
+                };
+                let mut items = vec![wire::encode(&assignment), inputs.argument.clone()];
+                items.extend(inputs.checkpoint.clone());
+                (Text::from_static(wire::ATTEMPT), Payload::array(&items))
+            };
+        }
+        let request = io.send(Purpose::Hub(HubPurpose::Attempt(id)), |node, now, token| {
+            node.request(now, &request, token)
+        })?;
+        // A restarted worker would run the attempt a second time, from an outdated checkpoint.
+        io.node.set_at_most_once(&attempt.worker, &request.0);
+        attempt.channel = Channel::Attached {
+            request,
+            is_join,
+            is_accepted: false,
+        };
+        if !is_join {
+            (attempt.is_witnessed, attempt.since) = (true, ledger.now(io));
+            if io.wire(&attempt.worker) == 0 {
+                // A foreign worker sends no status. The link's own limits apply from here.
+                self.scheduler.deliver(&attempt.worker, &mut attempt.claim);
+            }
+        }
+        Ok(Some(if is_join { Sent::Join } else { Sent::Start }))
+    }
+
+    pub(in crate::hub) fn forward(&mut self, io: &Io, id: JobId, from: &AppId, signal: Signal) {
+        let charge = io
+            .node
+            .account_of(from)
+            .map(|account| account.charge(Mailbox::COST));
+        self.mailboxes.entry(id).or_default().push(signal, charge);
+        self.attempts.schedule(id);
+    }
+
+    /// Queues the last pause, resume or abort again, because the worker may not have it.
+    pub(in crate::hub) fn repeat_controls(&mut self, ledger: &Ledger, id: JobId) {
+        if let Some(mailbox) = self.mailboxes.get_mut(&id) {
+            mailbox.retain_input();
+        }
+        let signal = match ledger
+            .job(id)
+            .map(|job| (job.record.is_aborted, job.record.pause))
+        {
+            Some((true, _)) => Signal::Abort,
+            Some((false, Some(true))) => Signal::Pause,
+            Some((false, Some(false))) => Signal::Resume,
+            Some((false, None)) | None => return,
+        };
+        self.mailboxes.entry(id).or_default().push(signal, None);
+    }
+
+    pub(in crate::hub) fn handle_signal_lost(&mut self, io: &mut Io, ledger: &Ledger, id: JobId) {
+        if let Some((attempt, worker)) = self.attempts.with_worker(id) {
+            worker.back_off(io, &attempt.worker);
+            self.repeat_controls(ledger, id);
+            self.attempts.schedule(id);
+        }
+    }
+
+    pub(in crate::hub) fn send_signals(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        is_plain: bool,
+    ) -> Result<(), Refused> {
+        let (Some(attempt), Some(mailbox)) = (self.attempts.get(id), self.mailboxes.get_mut(&id))
+        else {
+            return Ok(());
+        };
+        // Input for a request that is then refused would be lost. A plain worker may never send a status.
+        let Channel::Attached {
+            request,
+            is_accepted,
+            ..
+        } = &attempt.channel
+        else {
+            return Ok(());
+        };
+        while (*is_accepted || is_plain)
+            && let Some(signal) = mailbox.front()
+        {
+            let sent = io.send(Purpose::Hub(HubPurpose::Signal(id)), |node, now, token| {
+                node.signal(now, &attempt.worker, &request.0, signal, Some(token))
+            });
+            match sent {
+                Ok(_) => {}
+                Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
+                    tracing::warn!(worker = %attempt.worker, %reason, "dropping input that the worker cannot receive")
+                }
+                Err(refused) => return Err(refused),
+            }
+            mailbox.pop();
+        }
+        Ok(())
+    }
+
+    pub(in crate::hub) fn drop_signals(&mut self, id: JobId) {
+        self.mailboxes.remove(&id);
+    }
+
+    /// Aborts a plain worker's superseded attempts.
+    pub(in crate::hub) fn stop_orphans(&mut self, io: &mut Io, app: &AppId) {
+        self.attempts.workers.stop_orphans(app, |name, key| {
+            io.wire(app) == 0 || abort(io, app, name, key).is_ok()
+        });
+    }
+}
+
+fn join_request(worker: &AppId, name: &Text, key: &Text) -> Request {
+    Request {
+        to: worker.clone(),
+        kind: RequestKind::Event,
+        target: Text::from_static(wire::JOIN),
+        payload: wire::encode(name),
+        limit: None,
+        key: Some(key.clone()),
+        headers: Headers::default(),
+    }
+}
+
+/// Aborts a keyed job at a plain worker.
+fn abort(io: &mut Io, worker: &AppId, name: &Text, key: &Text) -> Result<(), Refused> {
+    let request = join_request(worker, name, key);
+    let (id, _) = io.send(
+        Purpose::Hub(HubPurpose::Stop(Box::new((
+            worker.clone(),
+            name.clone(),
+            key.clone(),
+        )))),
+        |node, now, token| node.request(now, &request, token),
+    )?;
+    io.node
+        .signal(io.now, worker, &id, &Signal::Abort, None)
+        .map(drop)
+}

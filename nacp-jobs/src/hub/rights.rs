@@ -1,0 +1,63 @@
+//! What an app may do with a job or a batch, whether or not it is attached.
+
+use nacp_link::{Answer, JobAccess, JobAction};
+use nacp_proto::{AppId, Text};
+
+use super::catalog::{Group, Job};
+use super::job::record::Record;
+use crate::failure::Failure;
+use crate::history::JobQuery;
+use crate::io::Io;
+use crate::owner::access;
+
+/// Returns whether an app that has named a job, by its key or its id, may be attached to it.
+pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
+    let (action, owner) = (JobAction::Watch, Some(&record.from));
+    access::allows_by_key(io, app, action, &record.job_key(), owner)
+        || access::allows(io, app, record.access(action), false)
+}
+
+/// Returns whether an app has started a job or may steer it. Knowing its key is not enough.
+pub(super) fn may_manage(io: &Io, app: &AppId, record: &Record) -> bool {
+    access::allows(
+        io,
+        app,
+        record.access(JobAction::Control),
+        record.from == *app,
+    )
+}
+
+/// Returns whether an app that names a batch may know how many of its jobs have this name and scope.
+fn may_count(io: &Io, app: &AppId, name: &Text, scope: Option<&Text>) -> bool {
+    access::may_run(io, app, name) && access::key_scope(io, app, name).as_ref() == scope
+}
+
+pub(super) fn may_list(io: &Io, app: &AppId, name: &str) -> bool {
+    let access = JobAccess::new(JobAction::Watch, name, None, None);
+    access::allows(io, app, access, false)
+}
+
+/// Returns whether an app that names a batch may know of this part of it.
+pub(super) fn may_see(io: &Io, app: &AppId, group: &Group) -> bool {
+    may_list(io, app, &group.name) || may_count(io, app, &group.name, group.scope.as_ref())
+}
+
+/// Returns whether a job that is withheld from an app counts as denied, so that a partial answer does not pass for a whole one.
+pub(super) fn is_countable(io: &Io, app: &AppId, query: &JobQuery, job: &Job) -> bool {
+    query.batch.is_some() && may_count(io, app, &job.record.name, job.record.scope.as_ref())
+}
+
+pub(super) fn check_priority(
+    io: &Io,
+    app: &AppId,
+    name: &str,
+    priority: i32,
+) -> Result<(), Answer> {
+    match access::max_priority(io, app, name) {
+        Some(max) if priority > max => {
+            let error = format!("this app's highest priority for `{name}` is {max}");
+            Err(Failure::new(error).answer("forbidden"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
