@@ -7,7 +7,7 @@ mod settling;
 mod signals;
 mod state;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -18,6 +18,7 @@ use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, Timer, backoff, is_transient};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::Submission;
 use crate::wire::Status;
 use call::{Call, Holder};
@@ -58,9 +59,9 @@ pub(crate) enum Note {
 /// The calls to one worker.
 #[derive(Debug, Default)]
 struct Route {
-    calls: BTreeSet<CallId>,
+    calls: SortedSet<CallId>,
     /// Those with a request or signals to send.
-    ready: BTreeSet<CallId>,
+    ready: SortedSet<CallId>,
     probe: Alarm,
     probes: u32,
     /// When to check next that a hub is not frozen, and at what interval.
@@ -70,9 +71,9 @@ struct Route {
 
 #[derive(Debug, Default)]
 pub(crate) struct Caller {
-    calls: BTreeMap<CallId, Box<Call>>,
+    calls: SortedMap<CallId, Box<Call>>,
     routes: HashMap<AppId, Route>,
-    due: BTreeSet<AppId>,
+    due: SortedSet<AppId>,
     notes: VecDeque<(CallId, Note)>,
     /// The losses that have been reported to the driver, until it reads them or releases their calls.
     unread: HashMap<CallId, Loss>,

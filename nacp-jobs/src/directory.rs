@@ -4,7 +4,6 @@ mod announcer;
 mod cursor;
 mod feed;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use nacp_proto::{AppId, Decl};
 
 use crate::effect::Effect;
 use crate::io::{Alarm, Io, Outstanding, Purpose, Timer, backoff, result_of};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::{self, Page};
 pub(crate) use announcer::Announcer;
 pub use cursor::{MemberChange, MemberCursor};
@@ -42,7 +42,7 @@ pub struct Member {
 /// What one gateway has listed. It is kept while the gateway is offline.
 #[derive(Debug, Default)]
 struct Gateway {
-    members: BTreeMap<AppId, Arc<Decl>>,
+    members: SortedMap<AppId, Arc<Decl>>,
     bytes: usize,
     read: Seen,
     is_online: bool,
@@ -56,11 +56,11 @@ struct Gateway {
 #[derive(Debug)]
 pub struct Directory {
     is_tracking: bool,
-    direct: BTreeMap<AppId, Arc<Decl>>,
-    gateways: BTreeMap<AppId, Gateway>,
+    direct: SortedMap<AppId, Arc<Decl>>,
+    gateways: SortedMap<AppId, Gateway>,
     log: Members,
     /// Apps whose changes the dispatcher has not seen, or `None` if nothing at all has changed.
-    changed: Option<BTreeSet<AppId>>,
+    changed: Option<SortedSet<AppId>>,
     reconnected_at: Instant,
     departed_at: Instant,
 }
@@ -69,8 +69,8 @@ impl Directory {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             is_tracking: false,
-            direct: BTreeMap::new(),
-            gateways: BTreeMap::new(),
+            direct: SortedMap::new(),
+            gateways: SortedMap::new(),
             log: Members::default(),
             changed: None,
             reconnected_at: now,
@@ -107,7 +107,7 @@ impl Directory {
             .filter(|(_, gateway)| gateway.is_online)
     }
 
-    pub(crate) fn apps(&self) -> BTreeSet<&AppId> {
+    pub(crate) fn apps(&self) -> SortedSet<&AppId> {
         let listed = self
             .online_gateways()
             .flat_map(|(_, gateway)| gateway.members.keys());
@@ -153,7 +153,7 @@ impl Directory {
         self.changed.get_or_insert_default().extend(apps);
     }
 
-    pub(crate) fn take_changes(&mut self, io: &mut Io) -> Option<BTreeSet<AppId>> {
+    pub(crate) fn take_changes(&mut self, io: &mut Io) -> Option<SortedSet<AppId>> {
         self.changed
             .take()
             .inspect(|_| io.emit(Effect::MembersChanged))

@@ -4,8 +4,6 @@ mod group;
 mod hash;
 mod superseded;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use hashbrown::HashMap;
 use nacp_link::{Cause, LinkChange, LinkState, Settlement};
 use nacp_proto::{AppId, RequestKind, Text};
@@ -15,6 +13,7 @@ use crate::config::Config;
 use crate::directory::Directory;
 use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::Io;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::{Placement, Submission};
 use group::{Context, Group};
 use superseded::Superseded;
@@ -45,10 +44,10 @@ impl Parts<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct Dispatcher {
     config: Config,
-    groups: BTreeMap<GroupId, Group>,
+    groups: SortedMap<GroupId, Group>,
     by_name: HashMap<(RequestKind, Text, Option<AppId>), GroupId>,
-    by_call: BTreeMap<CallId, GroupId>,
-    due: BTreeSet<GroupId>,
+    by_call: SortedMap<CallId, GroupId>,
+    due: SortedSet<GroupId>,
     superseded: Superseded,
 }
 
@@ -102,7 +101,7 @@ impl Dispatcher {
     }
 
     /// Reacts to the changed members and to the caller's notes, and sends what can be sent.
-    pub(crate) fn advance(&mut self, parts: &mut Parts<'_>, members: Option<BTreeSet<AppId>>) {
+    pub(crate) fn advance(&mut self, parts: &mut Parts<'_>, members: Option<SortedSet<AppId>>) {
         self.read_notes(parts);
         if let Some(apps) = members {
             for id in self.groups.keys().copied().collect::<Vec<_>>() {
@@ -148,7 +147,7 @@ impl Dispatcher {
     }
 
     fn wake(&mut self, app: &AppId, has_unregistered: Option<bool>) {
-        for (id, group) in &mut self.groups {
+        for (id, group) in self.groups.iter_mut() {
             if group.handle_link(app, has_unregistered) {
                 self.due.insert(*id);
             }

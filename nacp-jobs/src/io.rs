@@ -2,7 +2,7 @@
 
 mod loopback;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
@@ -13,6 +13,7 @@ use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text
 
 use crate::effect::Effect;
 use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId, RunId, StreamOwner};
+use crate::sorted::SortedSet;
 use crate::wire;
 use loopback::Loopback;
 
@@ -131,7 +132,7 @@ pub(crate) struct Io {
     pub(crate) node: Node,
     pub(crate) now: Instant,
     effects: VecDeque<Effect>,
-    timers: BTreeSet<(Instant, Timer)>,
+    timers: SortedSet<(Instant, Timer)>,
     purposes: HashMap<Token, Purpose>,
     /// Set at a hub.
     loopback: Option<Box<Loopback>>,
@@ -145,7 +146,7 @@ impl Io {
             node,
             now,
             effects: VecDeque::new(),
-            timers: BTreeSet::new(),
+            timers: SortedSet::new(),
             purposes: HashMap::new(),
             loopback: None,
             last_id: 0,
@@ -285,7 +286,9 @@ impl Io {
         purpose: Purpose,
         app: &AppId,
     ) -> Result<Outstanding, Refused> {
-        let payload = wire::encode(&BTreeMap::from([("from", self.node.app_id())]));
+        let payload = wire::encode(&wire::Heartbeat {
+            from: self.node.app_id(),
+        });
         self.call_within(
             purpose,
             app,

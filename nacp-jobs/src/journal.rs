@@ -1,6 +1,5 @@
 //! Group commit with retry: the changes made during one write form the next (specification, 15.4).
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use nacp_link::Token;
@@ -10,6 +9,7 @@ use crate::effect::Change;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer, backoff};
 use crate::record::{FIELDS, Field, entry_key};
+use crate::sorted::SortedMap;
 
 pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
@@ -35,7 +35,7 @@ pub(crate) enum Waiter {
 #[derive(Debug)]
 struct Batch<W> {
     /// Only the last change to each entry is kept, so a failing store does not make this grow without bound.
-    changes: BTreeMap<Vec<u8>, Option<Payload>>,
+    changes: SortedMap<Vec<u8>, Option<Payload>>,
     waiters: Vec<W>,
     /// Its success says nothing about the changes that it has overtaken.
     is_partial: bool,
@@ -44,7 +44,7 @@ struct Batch<W> {
 impl<W> Default for Batch<W> {
     fn default() -> Self {
         Self {
-            changes: BTreeMap::new(),
+            changes: SortedMap::new(),
             waiters: Vec::new(),
             is_partial: false,
         }
@@ -226,7 +226,7 @@ impl<W> Journal<W> {
             return None;
         }
         let changes = keys
-            .filter_map(|key| self.next.changes.remove_entry(&key))
+            .filter_map(|key| self.next.changes.remove(&key).map(|value| (key, value)))
             .chain(interim)
             .collect();
         let is_partial = self.has_changes();
@@ -252,7 +252,10 @@ impl<W> Journal<W> {
     }
 
     fn start(&mut self, batch: Batch<W>) -> Vec<Change> {
-        let changes = batch.changes.clone().into_iter().collect();
+        let mut changes = Vec::with_capacity(batch.changes.len());
+        for (key, value) in &batch.changes {
+            changes.push((key.clone(), value.clone()));
+        }
         (self.phase, self.started_at) = (Phase::Writing(batch), None);
         changes
     }
@@ -290,7 +293,7 @@ impl<W> Journal<W> {
     /// Those that keep waiting must be registered again.
     pub(crate) fn failed(&mut self, io: &mut Io, error: &str, retry: Option<Timer>) -> Vec<W> {
         if let Phase::Writing(mut batch) = std::mem::replace(&mut self.phase, Phase::Backoff) {
-            batch.changes.append(&mut self.next.changes);
+            batch.changes.extend(std::mem::take(&mut self.next.changes));
             batch.waiters.append(&mut self.next.waiters);
             batch.is_partial = false;
             self.next = batch;

@@ -25,6 +25,7 @@ mod rate;
 mod record;
 mod schedule;
 mod set;
+mod sorted;
 mod status;
 mod stream;
 mod submission;

@@ -8,4 +8,3 @@ pub(crate) mod keyed;
 pub(crate) mod pool;
 pub(crate) mod readers;
 pub(crate) mod shares;
-mod sorted;

@@ -1,10 +1,9 @@
 //! An ordered set of jobs.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::Range;
 
 use crate::ids::JobId;
+use crate::sorted::SortedMap;
 
 const BITS: u64 = u64::BITS as u64;
 
@@ -29,14 +28,14 @@ impl<K: Copy + Ord> Numbered for (K, JobId) {
 #[derive(Debug)]
 pub(crate) struct JobSet<T = JobId> {
     /// By the job of their lowest bit. No word is 0.
-    words: BTreeMap<T, u64>,
+    words: SortedMap<T, u64>,
     len: usize,
 }
 
 impl<T> Default for JobSet<T> {
     fn default() -> Self {
         Self {
-            words: BTreeMap::new(),
+            words: SortedMap::new(),
             len: 0,
         }
     }
@@ -57,11 +56,7 @@ impl<T: Numbered> JobSet<T> {
     }
 
     fn insert_bits(&mut self, base: T, bits: u64) {
-        // Most jobs are the newest, whose word is found without a search.
-        let word = match self.words.last_entry().filter(|last| *last.key() == base) {
-            Some(last) => last.into_mut(),
-            None => self.words.entry(base).or_default(),
-        };
+        let word = self.words.entry(base).or_default();
         self.len += (bits & !*word).count_ones() as usize;
         *word |= bits;
     }
@@ -69,17 +64,17 @@ impl<T: Numbered> JobSet<T> {
     /// Returns whether the job was in the set.
     pub(crate) fn remove(&mut self, job: T) -> bool {
         let (base, bit) = split(job);
-        let Entry::Occupied(mut word) = self.words.entry(base) else {
+        let Some(word) = self.words.get_mut(&base) else {
             return false;
         };
-        let was_member = *word.get() & bit != 0;
-        *word.get_mut() &= !bit;
-        if *word.get() == 0 {
-            word.remove();
+        let was_member = *word & bit != 0;
+        *word &= !bit;
+        if *word == 0 {
+            self.words.remove(&base);
         }
         self.len -= usize::from(was_member);
         if self.len == 0 {
-            // An emptied map keeps its node, and there can be as many batches as jobs.
+            // An emptied map keeps a chunk, and there can be as many batches as jobs.
             self.words.clear();
         }
         was_member
@@ -242,6 +237,6 @@ mod tests {
             assert!(set.range(a..b).eq(expected()));
             assert!(set.range(a..b).rev().eq(expected().rev()));
         }
-        assert_eq!(set.words, BTreeMap::new());
+        assert_eq!(set.words, SortedMap::new());
     }
 }

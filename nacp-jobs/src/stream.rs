@@ -20,7 +20,7 @@ mod segment;
 mod sender;
 mod transfer;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use hashbrown::HashMap;
 use nacp_link::Answer;
@@ -28,6 +28,7 @@ use nacp_proto::{AppId, Payload};
 
 use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::Io;
+use crate::sorted::SortedSet;
 pub use api::{StreamFailure, Streaming, Written};
 use budget::MemoryMax;
 use claims::Claims;
@@ -62,7 +63,7 @@ pub(crate) struct Streams {
     by_id: HashMap<(AppId, (Side, u64)), StreamOwner>,
     routes: HashMap<AppId, Route>,
     /// The apps whose links may take more segments.
-    due: BTreeSet<AppId>,
+    due: SortedSet<AppId>,
     commands: VecDeque<Command>,
 }
 

@@ -99,6 +99,12 @@ pub(crate) fn detached(payload: &Payload) -> Payload {
     Payload::from_received(payload.as_cbor().to_vec()).unwrap_or_else(|_| payload.clone())
 }
 
+/// The payload of `NApp.heartbeat`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Heartbeat<'a> {
+    pub(crate) from: &'a AppId,
+}
+
 /// The payload of `NApp.state`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

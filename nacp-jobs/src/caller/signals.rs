@@ -1,12 +1,11 @@
 //! The signals of one call, which follow it from request to request (specification, 15.3.10).
 
-use std::collections::BTreeMap;
-
 use nacp_link::{Refused, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Signal};
 
 use crate::ids::CallId;
 use crate::io::{Io, Outstanding, Purpose, is_transient};
+use crate::sorted::SortedMap;
 
 #[derive(Debug)]
 struct Pending {
@@ -29,8 +28,8 @@ struct InFlight {
 /// Both tables are ordered by sequence number.
 #[derive(Debug, Default)]
 pub(super) struct Signals {
-    waiting: BTreeMap<u64, Pending>,
-    in_flight: BTreeMap<u64, InFlight>,
+    waiting: SortedMap<u64, Pending>,
+    in_flight: SortedMap<u64, InFlight>,
     /// Whether the last abort has been acknowledged.
     is_abort_delivered: bool,
 }
@@ -56,34 +55,36 @@ impl Signals {
         to: &AppId,
         request: &MessageId,
     ) -> Result<(), Refused> {
-        while let Some(entry) = self.waiting.first_entry() {
-            let (sequence, pending) = (*entry.key(), entry.get());
+        while let Some((sequence, pending)) = self.waiting.pop_first() {
             let sent = io.send_routed(
                 Purpose::Signal(call, sequence, pending.token),
                 |io, token| io.signal(to, request, &pending.signal, token),
             );
             match sent {
                 Ok(message) => {
-                    let (pending, instance) = (entry.remove(), io.instance(to));
                     let flight = InFlight {
                         pending,
                         message,
                         to: to.clone(),
-                        instance,
+                        instance: io.instance(to),
                         is_orphaned: false,
                         is_overtaken: false,
                     };
                     self.in_flight
-                        .range_mut(..sequence)
+                        .iter_mut()
                         .rev()
+                        .skip_while(|(later, _)| **later >= sequence)
                         .take_while(|(_, earlier)| earlier.is_orphaned)
                         .for_each(|(_, earlier)| earlier.is_overtaken = true);
                     self.in_flight.insert(sequence, flight);
                 }
                 Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
-                    settle(io, entry.remove().token, Err(reason))
+                    settle(io, pending.token, Err(reason))
                 }
-                Err(refused) => return Err(refused),
+                Err(refused) => {
+                    self.waiting.insert(sequence, pending);
+                    return Err(refused);
+                }
             }
         }
         Ok(())
@@ -132,12 +133,13 @@ impl Signals {
     pub(super) fn cancel(&mut self, io: &mut Io, token: Token) {
         self.waiting
             .retain(|_, pending| pending.token != Some(token));
-        for (_, flight) in self
-            .in_flight
-            .extract_if(.., |_, flight| flight.pending.token == Some(token))
-        {
-            io.abandon(&flight.to, &flight.message);
-        }
+        self.in_flight.retain(|_, flight| {
+            let is_cancelled = flight.pending.token == Some(token);
+            if is_cancelled {
+                io.abandon(&flight.to, &flight.message);
+            }
+            !is_cancelled
+        });
     }
 
     /// Fails the signals that have not been sent. The others settle with their ACK.

@@ -1,11 +1,12 @@
 //! Reading the directory as a sequence of changes.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use nacp_link::Seen;
 use nacp_proto::AppId;
 
 use super::{Directory, Member};
+use crate::sorted::SortedSet;
 
 /// Changes read from the log at a time.
 const BATCH: usize = 512;
@@ -24,7 +25,7 @@ pub struct MemberChange {
 #[derive(Debug)]
 pub struct MemberCursor {
     seen: Seen,
-    known: BTreeSet<AppId>,
+    known: SortedSet<AppId>,
     changed: VecDeque<AppId>,
 }
 

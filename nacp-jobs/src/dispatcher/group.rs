@@ -5,7 +5,6 @@ mod failover;
 mod lookup;
 mod task;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use nacp_link::Refused;
@@ -20,6 +19,7 @@ use crate::effect::Outcome;
 use crate::failure;
 use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::{Alarm, Io, Timer, after, backoff, is_transient};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::Placement;
 use candidate::Candidate;
 use task::{Attempt, Position, Task};
@@ -45,18 +45,18 @@ pub(super) struct Group {
     pub(super) kind: RequestKind,
     pub(super) name: Text,
     pub(super) among: Option<AppId>,
-    workers: BTreeMap<AppId, Candidate>,
-    tasks: BTreeMap<CallId, Box<Task>>,
+    workers: SortedMap<AppId, Candidate>,
+    tasks: SortedMap<CallId, Box<Task>>,
     assigned: usize,
-    shared: BTreeSet<CallId>,
-    joining: BTreeSet<(AppId, CallId)>,
+    shared: SortedSet<CallId>,
+    joining: SortedSet<(AppId, CallId)>,
     /// The waiting keyed tasks, by ticket and by key.
-    tickets: BTreeMap<u64, CallId>,
-    by_key: BTreeSet<(Text, CallId)>,
+    tickets: SortedMap<u64, CallId>,
+    by_key: SortedSet<(Text, CallId)>,
     /// The tickets of tasks that end if no worker has their job.
-    join_only: BTreeSet<u64>,
+    join_only: SortedSet<u64>,
     /// Waiting tasks that fail if there is no worker.
-    impatient: BTreeSet<CallId>,
+    impatient: SortedSet<CallId>,
     /// Whether the workers have changed since the keys were placed.
     is_unbalanced: bool,
     /// Since when this group has had an uninterrupted view of its workers.
@@ -79,15 +79,15 @@ impl Group {
             kind,
             name,
             among,
-            workers: BTreeMap::new(),
-            tasks: BTreeMap::new(),
+            workers: SortedMap::new(),
+            tasks: SortedMap::new(),
             assigned: 0,
-            shared: BTreeSet::new(),
-            joining: BTreeSet::new(),
-            tickets: BTreeMap::new(),
-            by_key: BTreeSet::new(),
-            join_only: BTreeSet::new(),
-            impatient: BTreeSet::new(),
+            shared: SortedSet::new(),
+            joining: SortedSet::new(),
+            tickets: SortedMap::new(),
+            by_key: SortedSet::new(),
+            join_only: SortedSet::new(),
+            impatient: SortedSet::new(),
             is_unbalanced: false,
             // A worker that has just left may hold keys.
             watching_since: cx.directory.departed_at(),
@@ -489,7 +489,7 @@ impl Group {
     }
 }
 
-fn include<T: Ord>(set: &mut BTreeSet<T>, value: T, is_included: bool) {
+fn include<T: Ord>(set: &mut SortedSet<T>, value: T, is_included: bool) {
     if is_included {
         set.insert(value);
     } else {

@@ -6,14 +6,13 @@ mod reservations;
 mod starts;
 mod workers;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use nacp_proto::{AppId, Text};
 
 use super::job::blame::Company;
 use super::job::record::Record;
 use super::storage::format::job_of_attempt;
 use crate::ids::JobId;
+use crate::sorted::{SortedMap, SortedSet};
 pub(super) use attempt::{Attempt, Channel, Draft, Inputs, PendingPart};
 use lingering::Lingering;
 pub(super) use reservations::PER_WORKER;
@@ -26,9 +25,9 @@ use workers::{Worker, Workers};
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     /// Each is also listed by its worker.
-    current: BTreeMap<JobId, Attempt>,
+    current: SortedMap<JobId, Box<Attempt>>,
     /// Those that an earlier run of the hub has reserved, and may not have sent.
-    pub(super) unconfirmed: BTreeSet<JobId>,
+    pub(super) unconfirmed: SortedSet<JobId>,
     pub(super) starts: Starts,
     pub(super) reservations: Reservations,
     pub(super) workers: Workers,
@@ -37,11 +36,11 @@ pub(super) struct Attempts {
 
 impl Attempts {
     pub(super) fn get(&self, id: JobId) -> Option<&Attempt> {
-        self.current.get(&id)
+        Some(self.current.get(&id)?)
     }
 
     pub(super) fn get_mut(&mut self, id: JobId) -> Option<&mut Attempt> {
-        self.current.get_mut(&id)
+        Some(self.current.get_mut(&id)?)
     }
 
     /// Returns a job's attempt, unless a later one has replaced it.
@@ -67,11 +66,13 @@ impl Attempts {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (JobId, &Attempt)> {
-        self.current.iter().map(|(id, attempt)| (*id, attempt))
+        self.current.iter().map(|(id, attempt)| (*id, &**attempt))
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (JobId, &mut Attempt)> {
-        self.current.iter_mut().map(|(id, attempt)| (*id, attempt))
+        self.current
+            .iter_mut()
+            .map(|(id, attempt)| (*id, &mut **attempt))
     }
 
     /// Returns the attempt keys of some of a worker's jobs.
@@ -89,11 +90,11 @@ impl Attempts {
     pub(super) fn insert(&mut self, id: JobId, attempt: Attempt) {
         let worker = self.workers.change_or_insert(&attempt.worker);
         worker.attempts.insert(id);
-        self.current.insert(id, attempt);
+        self.current.insert(id, Box::new(attempt));
     }
 
     pub(super) fn remove(&mut self, id: JobId) -> Option<Attempt> {
-        let attempt = self.current.remove(&id)?;
+        let attempt = *self.current.remove(&id)?;
         let worker = self.workers.change_or_insert(&attempt.worker);
         worker.attempts.remove(&id);
         worker.ready.remove(&id);

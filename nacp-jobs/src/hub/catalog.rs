@@ -14,7 +14,6 @@ mod select;
 mod stub;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use hashbrown::HashMap;
@@ -31,6 +30,7 @@ use crate::owner::index::KeyIndex;
 use crate::owner::pool::Pool;
 use crate::owner::shares::Shares;
 use crate::set::JobSet;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::Status;
 use archive::Archive;
 pub(super) use archive::{SEGMENT_NUMBERS, Tuning};
@@ -156,7 +156,7 @@ pub(super) struct Catalog {
     /// Those that are not archived.
     jobs: HashMap<JobId, Box<Job>>,
     /// The finished ones among them, by their expiry.
-    recent: BTreeSet<(u64, JobId)>,
+    recent: SortedSet<(u64, JobId)>,
     archive: Archive,
     /// The archived jobs whose records are in use.
     fetched: HashMap<JobId, Box<Job>>,
@@ -166,13 +166,13 @@ pub(super) struct Catalog {
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, JobSet>,
     /// Of the unfinished jobs.
-    deadlines: BTreeSet<(u64, JobId)>,
+    deadlines: SortedSet<(u64, JobId)>,
     /// By date, unlike the deadlines.
-    starts: BTreeSet<(u64, Rank)>,
-    queues: BTreeMap<Text, Queue>,
+    starts: SortedSet<(u64, Rank)>,
+    queues: SortedMap<Text, Queue>,
     batches: Batches,
     /// The names whose queue positions have changed.
-    moved: BTreeSet<Text>,
+    moved: SortedSet<Text>,
     outcomes: Shares<(u64, JobId)>,
     unfinished: u64,
     unfinished_bytes: u64,

@@ -5,13 +5,12 @@ mod pace;
 mod queue;
 mod rates;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use nacp_proto::{AppId, Text};
 
 use super::config::HubJob;
 use crate::history::WorkerInfo;
 use crate::ids::JobId;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::Shared;
 pub(super) use health::Evidence;
 use health::Streak;
@@ -77,7 +76,7 @@ struct Member {
     solitary: u32,
     survivors: u32,
     in_transit: u64,
-    slots: BTreeMap<Text, Slots>,
+    slots: SortedMap<Text, Slots>,
     groups: Vec<Group>,
 }
 
@@ -109,12 +108,12 @@ struct Slots {
 struct Name {
     queue: Queue,
     /// The workers with a free slot, by load.
-    free: BTreeSet<(u64, AppId)>,
+    free: SortedSet<(u64, AppId)>,
     /// The workers that are worth waiting for, and those of them that do not seem broken.
-    able: BTreeSet<AppId>,
-    healthy: BTreeSet<AppId>,
+    able: SortedSet<AppId>,
+    healthy: SortedSet<AppId>,
     /// Healthy workers that may be about to reconnect, and until when. A broken one must not gain by reconnecting first.
-    expected: BTreeMap<AppId, u64>,
+    expected: SortedMap<AppId, u64>,
     /// When a worker last left in a streak.
     failing_left_at: Option<u64>,
     /// The scheduler's count of turns when it last took a shared slot.
@@ -125,15 +124,15 @@ struct Name {
 
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
-    names: BTreeMap<Text, Name>,
-    members: BTreeMap<AppId, Member>,
+    names: SortedMap<Text, Name>,
+    members: SortedMap<AppId, Member>,
     /// The names for which a job may be able to start, by their last turn.
-    changed: BTreeSet<(u64, Text)>,
+    changed: SortedSet<(u64, Text)>,
     turns: u64,
     rates: Rates,
     in_transit: u64,
     /// The names whose next job waits until fewer bytes are in transit.
-    starved: BTreeSet<Text>,
+    starved: SortedSet<Text>,
 }
 
 impl Member {
@@ -179,7 +178,7 @@ impl Scheduler {
     pub(super) fn set_policies(&mut self, policies: &[HubJob]) {
         let known = self.names.keys().map(|name| (name.clone(), None));
         let listed = policies.iter().map(|it| (Text::new(&it.name), Some(it)));
-        for (name, policy) in known.chain(listed).collect::<BTreeMap<_, _>>() {
+        for (name, policy) in known.chain(listed).collect::<SortedMap<_, _>>() {
             self.queue(&name).configure(policy);
             self.collect_pace(&name);
         }
@@ -453,7 +452,7 @@ impl Scheduler {
                 load: 0,
             });
             member.groups = groups.collect();
-            for (name, slots) in &mut member.slots {
+            for (name, slots) in member.slots.iter_mut() {
                 slots.group = shared.iter().position(|it| it.names.contains(name));
             }
         });
@@ -462,7 +461,7 @@ impl Scheduler {
     /// Replaces the names of a worker's superseded attempts that are still running.
     pub(super) fn set_stale(&mut self, app: &AppId, names: &[Text]) {
         self.change(app, |member| {
-            for (name, slots) in &mut member.slots {
+            for (name, slots) in member.slots.iter_mut() {
                 slots.stale = names.iter().filter(|stale| *stale == name).count() as u64;
             }
         });
@@ -525,7 +524,7 @@ impl Scheduler {
         let has_room = member.presence == Presence::Ready
             && member.in_transit < WINDOW
             && member.solitary == 0;
-        for (name, slots) in &mut member.slots {
+        for (name, slots) in member.slots.iter_mut() {
             let entry = self.names.entry(name.clone()).or_default();
             let group = slots.group.map(|index| member.groups[index]);
             let load = slots.load_if_free(group).filter(|_| has_room);
@@ -578,7 +577,7 @@ impl Scheduler {
     }
 }
 
-fn include(set: &mut BTreeSet<AppId>, app: &AppId, is_included: bool) {
+fn include(set: &mut SortedSet<AppId>, app: &AppId, is_included: bool) {
     if !is_included {
         set.remove(app);
     } else if !set.contains(app) {

@@ -3,7 +3,7 @@
 //! They become the events that a link would have produced, so neither the caller nor the hub has a second code path. Each
 //! method of [`Io`] here passes any other message to the node.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use nacp_link::{
     Answer, Answered, Event, Refused, Request, Requested, RunningId, Settlement, Tell, Token,
@@ -12,6 +12,7 @@ use nacp_link::{
 use nacp_proto::{AppId, MessageId, Payload, RequestKind, Signal, Text};
 
 use super::Io;
+use crate::sorted::{SortedMap, SortedSet};
 
 /// Returns the name of the job that a request is for.
 type NameOf = fn(&Requested) -> Option<Text>;
@@ -19,10 +20,10 @@ type NameOf = fn(&Requested) -> Option<Text>;
 #[derive(Debug)]
 pub(super) struct Loopback {
     /// The jobs that may be requested.
-    names: BTreeSet<Text>,
+    names: SortedSet<Text>,
     name_of: NameOf,
     /// The unanswered requests, statuses and parts, each with its token unless it has been abandoned.
-    open: BTreeMap<MessageId, Option<Token>>,
+    open: SortedMap<MessageId, Option<Token>>,
     /// New requests are refused while so many messages are open.
     capacity: usize,
     events: VecDeque<Event>,
@@ -50,7 +51,7 @@ impl Io {
     /// Opens the loopback, or replaces its names and its capacity.
     pub(crate) fn open_loopback(
         &mut self,
-        names: BTreeSet<Text>,
+        names: SortedSet<Text>,
         name_of: NameOf,
         capacity: usize,
     ) {
@@ -149,10 +150,9 @@ impl Io {
         let is_local = self.is_local(to);
         match self.loopback.as_mut().filter(|_| is_local) {
             Some(loopback) => {
-                loopback
-                    .open
-                    .entry(id.clone())
-                    .and_modify(|token| *token = None);
+                if let Some(token) = loopback.open.get_mut(id) {
+                    *token = None;
+                }
             }
             None => self.node.abandon(self.now, to, id),
         }

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
 use nacp_link::{Answer, RunningId, Token};
 use nacp_proto::Payload;
 
@@ -11,6 +10,7 @@ use crate::failure::Failure;
 use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
+use crate::sorted::SortedMap;
 use crate::status::JobState;
 use crate::wire::{Control, Ended, encode};
 
@@ -66,7 +66,7 @@ impl PendingControl {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Controls(HashMap<JobId, Vec<(PendingControl, Instant)>>);
+pub(crate) struct Controls(SortedMap<JobId, Vec<(PendingControl, Instant)>>);
 
 impl Controls {
     /// [`complete`](Self::complete) must be called when `timer` fires.
@@ -77,9 +77,7 @@ impl Controls {
     }
 
     pub(crate) fn jobs(&self) -> Vec<JobId> {
-        let mut ids: Vec<_> = self.0.keys().copied().collect();
-        ids.sort_unstable();
-        ids
+        self.0.keys().copied().collect()
     }
 
     /// Responds to the operators of a job that has an outcome.

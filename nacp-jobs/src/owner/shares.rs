@@ -1,12 +1,11 @@
 //! Chooses the outcome to evict, so that no caller can use the limits against another (specification, 15.3.12).
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
 use nacp_proto::AppId;
 
-use super::sorted::SortedSet;
+use crate::sorted::SortedSet;
 
 /// Each [principal](super::access::principal)'s retained outcomes. `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
@@ -16,9 +15,9 @@ pub(crate) struct Shares<K> {
     /// The outcomes and bytes of each owner.
     owners: HashMap<Option<AppId>, (SortedSet<K>, u64)>,
     /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
-    by_count: BTreeSet<(Reverse<usize>, K)>,
-    by_bytes: BTreeSet<(Reverse<u64>, K)>,
-    by_age: BTreeSet<K>,
+    by_count: SortedSet<(Reverse<usize>, K)>,
+    by_bytes: SortedSet<(Reverse<u64>, K)>,
+    by_age: SortedSet<K>,
 }
 
 impl<K> Default for Shares<K> {
@@ -27,9 +26,9 @@ impl<K> Default for Shares<K> {
             count: 0,
             bytes: 0,
             owners: HashMap::new(),
-            by_count: BTreeSet::new(),
-            by_bytes: BTreeSet::new(),
-            by_age: BTreeSet::new(),
+            by_count: SortedSet::new(),
+            by_bytes: SortedSet::new(),
+            by_age: SortedSet::new(),
         }
     }
 }
@@ -62,7 +61,7 @@ impl<K: Ord + Copy> Shares<K> {
     pub(crate) fn remove(&mut self, owner: Option<&AppId>, id: K, len: u64) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - len);
         self.change(owner.cloned(), |ids, bytes| {
-            ids.remove(id);
+            ids.remove(&id);
             *bytes -= len;
         });
     }
@@ -84,13 +83,13 @@ impl<K: Ord + Copy> Shares<K> {
 
     fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut SortedSet<K>, &mut u64)) {
         let (ids, bytes) = self.owners.entry(owner.clone()).or_default();
-        let before = ids.first();
+        let before = ids.first().copied();
         if let Some(oldest) = before {
             self.by_count.remove(&(Reverse(ids.len()), oldest));
             self.by_bytes.remove(&(Reverse(*bytes), oldest));
         }
         change(ids, bytes);
-        let after = ids.first();
+        let after = ids.first().copied();
         if after != before {
             before.map(|oldest| self.by_age.remove(&oldest));
             self.by_age.extend(after);

@@ -1,20 +1,19 @@
 //! The bytes that have overtaken a lost segment (specification, 17.2.3). A gap takes no memory.
 
-use std::collections::BTreeMap;
-
 use super::api::Violation;
 use super::items::join;
+use crate::sorted::SortedMap;
 
 /// A link has at most 256 segments in flight.
 const MAX_GAPS: usize = 4096;
-/// The approximate bytes of a piece's place in the tree and of its allocation, and those of the tree's root.
+/// The approximate bytes of a piece's place in the map and of its allocation, and those of the map itself.
 const PIECE_COST: u64 = 96;
 const ROOT_COST: u64 = 384;
 
 #[derive(Debug, Default)]
 pub(super) struct Reorder {
     /// By their offsets. They may touch, but do not overlap.
-    pieces: BTreeMap<u64, Vec<u8>>,
+    pieces: SortedMap<u64, Vec<u8>>,
     /// The number of pieces that do not touch the one before.
     gaps: usize,
     bytes: u64,
@@ -40,7 +39,7 @@ impl Reorder {
     fn add(&mut self, offset: u64, data: &[u8]) {
         let end = offset + data.len() as u64;
         let mut next = self.pieces.remove(&end);
-        let before = self.pieces.range_mut(..offset).next_back();
+        let before = self.pieces.floor_mut(&offset);
         let before = before.filter(|(start, piece)| end_of((start, piece)) == offset);
         self.gaps = self.gaps + usize::from(before.is_none()) - usize::from(next.is_some());
         self.bytes += data.len() as u64;
@@ -54,8 +53,10 @@ impl Reorder {
 
     /// Takes the first piece, if it begins at this offset.
     pub(super) fn pop(&mut self, offset: u64) -> Option<Vec<u8>> {
-        let first = self.pieces.first_entry()?;
-        let piece = (*first.key() == offset).then(|| first.remove())?;
+        self.pieces
+            .first_key_value()
+            .filter(|(first, _)| **first == offset)?;
+        let (_, piece) = self.pieces.pop_first()?;
         self.gaps -= usize::from(!self.pieces.contains_key(&(offset + piece.len() as u64)));
         self.bytes -= piece.len() as u64;
         Some(piece)

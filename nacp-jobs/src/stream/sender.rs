@@ -1,11 +1,12 @@
 //! The sending end of a stream: what is unsent or lost, and the credit for it (specification, 17.2.2 and 17.3).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
 use super::items::{Item, PREFIX, byte_string_head};
 use super::segment::End;
+use crate::sorted::SortedMap;
 
 /// An item of this size is queued without a copy.
 const SHARED: usize = 8 << 10;
@@ -16,7 +17,7 @@ pub(super) struct Sender {
     unsent: VecDeque<Bytes>,
     tail: Vec<u8>,
     /// The data of undelivered segments, by its offset.
-    lost: BTreeMap<u64, Bytes>,
+    lost: SortedMap<u64, Bytes>,
     lost_bytes: u64,
     sent: u64,
     written: u64,

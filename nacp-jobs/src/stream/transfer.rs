@@ -1,6 +1,6 @@
 //! Sends and receives the segments of all streams (specification, 17.2 and 17.4).
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use nacp_link::{
     LinkChange, LinkState, Node, Refused, SegmentLimits, Settlement, Token, Undelivered,
@@ -14,6 +14,7 @@ use super::segment::{Header, Side};
 use super::{Command, Entries, Streams};
 use crate::ids::StreamOwner;
 use crate::io::{Io, Purpose};
+use crate::sorted::SortedSet;
 
 /// With so many cancels waiting for a link, unknown ids get no response. It is the default of `max_requests`.
 const MAX_CANCELS: usize = 16_384;
@@ -32,7 +33,7 @@ pub(super) struct Route {
     turns: VecDeque<StreamOwner>,
     flight: Flight,
     /// The unknown ids that have yet to be cancelled.
-    cancels: BTreeSet<u64>,
+    cancels: SortedSet<u64>,
     charge: Option<Charge>,
 }
 

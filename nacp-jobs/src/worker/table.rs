@@ -1,7 +1,5 @@
 //! The unfinished jobs, by id, by key and by caller.
 
-use std::collections::BTreeMap;
-
 use hashbrown::HashMap;
 use nacp_link::{Answer, JobAction, Requested, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload};
@@ -16,11 +14,12 @@ use crate::owner::admission;
 use crate::owner::index::KeyIndex;
 use crate::owner::readers::Readers;
 use crate::record::{FORMAT, Header, Unfinished};
+use crate::sorted::SortedMap;
 use crate::status::{JobInfo, JobState, is_listable};
 
 #[derive(Debug)]
 pub(super) struct JobTable {
-    jobs: BTreeMap<JobId, Box<Job>>,
+    jobs: SortedMap<JobId, Box<Job>>,
     by_key: KeyIndex,
     /// The number of unfinished keyed jobs that each caller has started.
     by_caller: HashMap<AppId, usize>,
@@ -33,7 +32,7 @@ pub(super) struct JobTable {
 impl JobTable {
     pub(super) fn new(config: &Config) -> Self {
         Self {
-            jobs: BTreeMap::new(),
+            jobs: SortedMap::new(),
             by_key: KeyIndex::default(),
             by_caller: HashMap::new(),
             last_since: 0,

@@ -1,6 +1,5 @@
 //! A worker, as one group sees it.
 
-use std::collections::BTreeSet;
 use std::time::Instant;
 
 use hashbrown::HashMap;
@@ -8,6 +7,7 @@ use nacp_proto::Text;
 
 use crate::ids::CallId;
 use crate::io::Outstanding;
+use crate::sorted::SortedSet;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Presence {
@@ -35,14 +35,14 @@ pub(super) struct Candidate {
     /// Whether it declares the name, or did when it was last reachable.
     pub(super) offers: bool,
     pub(super) at_most: Option<u64>,
-    pub(super) assigned: BTreeSet<CallId>,
+    pub(super) assigned: SortedSet<CallId>,
     /// Slots in use. Calls with one key share a slot.
     pub(super) load: u64,
     pub(super) keys: HashMap<Text, usize>,
     /// Breaks ties between equal loads in turn.
     pub(super) last_used: u64,
     /// The waiting calls that must go to this worker.
-    pub(super) queue: BTreeSet<CallId>,
+    pub(super) queue: SortedSet<CallId>,
     /// Whether its link has no capacity.
     pub(super) is_congested: bool,
     /// Whether it has refused work, or a lookup, and has not recovered.

@@ -40,7 +40,7 @@ impl Group {
 
     pub(super) fn send_lookups(&mut self, cx: &mut Context<'_>) {
         let has_waiting = self.waiting() > 0;
-        for (app, worker) in &mut self.workers {
+        for (app, worker) in self.workers.iter_mut() {
             if worker.presence != Presence::Reachable
                 || worker.lookup.is_some()
                 || worker.retry_at.is_some()

@@ -1,10 +1,9 @@
 //! Holds each attempt until its number is committed, and keeps the attempts of one name in order.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use nacp_proto::Text;
 
 use crate::ids::JobId;
+use crate::sorted::{SortedMap, SortedSet};
 
 /// A position in the sequence of changes to the store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,9 +14,9 @@ pub(in crate::hub) struct Starts {
     issued: Mark,
     committed: Mark,
     /// What the latest attempt of each name has had to wait for.
-    latest: BTreeMap<Text, Mark>,
+    latest: SortedMap<Text, Mark>,
     /// With the attempt number.
-    waiting: BTreeSet<(Mark, JobId, u32)>,
+    waiting: SortedSet<(Mark, JobId, u32)>,
 }
 
 impl Starts {

@@ -2,7 +2,7 @@
 
 mod remembering;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use nacp_proto::Text;
 
@@ -13,6 +13,7 @@ use crate::history::JobStage;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
 use crate::set::JobSet;
+use crate::sorted::{SortedMap, SortedSet};
 pub(in crate::hub) use remembering::{Departure, Vacancy};
 
 /// The part of a batch that has one job name and one key scope, and so one set of permissions.
@@ -36,11 +37,11 @@ pub(in crate::hub) struct Members {
     /// When it ends, if it was submitted without jobs.
     expiry: Option<u64>,
     /// The stages and orders of those whose order is below their number.
-    replacements: BTreeSet<(JobStage, u64)>,
+    replacements: SortedSet<(JobStage, u64)>,
     /// And of those whose order is above it.
-    renewed: BTreeSet<(JobStage, u64)>,
+    renewed: SortedSet<(JobStage, u64)>,
     /// The orders that differ from their jobs' numbers.
-    orders: BTreeMap<JobId, u64>,
+    orders: SortedMap<JobId, u64>,
 }
 
 /// In the order of [`JobStage::ALL`].
@@ -68,24 +69,24 @@ pub(in crate::hub) enum BatchEvent {
 pub(in crate::hub) struct Batches {
     groups: BTreeMap<Group, Members>,
     /// By job name, so that the batches of one name hide none of another.
-    by_age: BTreeMap<(Text, u64), Group>,
+    by_age: SortedMap<(Text, u64), Group>,
     last_age: u64,
     /// The unfinished jobs that wait, by their order. Only the first is ever looked at, so the others cost nothing.
-    waiting: BTreeMap<Scoped, BTreeSet<(u64, JobId)>>,
+    waiting: SortedMap<Scoped, SortedSet<(u64, JobId)>>,
     /// The jobs whose wait has ended. One that fails stays here until that is committed.
-    released: BTreeSet<(Scoped, JobId)>,
+    released: SortedSet<(Scoped, JobId)>,
     /// How many jobs wait, or would after a retry.
-    dependents: BTreeMap<Scoped, u64>,
-    changed: BTreeSet<Scoped>,
+    dependents: SortedMap<Scoped, u64>,
+    changed: SortedSet<Scoped>,
     /// The jobs lost since the start, and the keys that are remembered.
     losses: u64,
     keys: usize,
     /// The existing jobs that have joined a batch with losses, until that is committed.
-    joining: BTreeSet<(JobId, Text)>,
+    joining: SortedSet<(JobId, Text)>,
     /// Those whose losses are not as stored.
-    unsaved: BTreeSet<Group>,
+    unsaved: SortedSet<Group>,
     /// Those submitted without jobs, by their expiry.
-    empty: BTreeSet<(u64, Group)>,
+    empty: SortedSet<(u64, Group)>,
 }
 
 impl Members {
@@ -277,7 +278,11 @@ impl Batches {
     /// Returns what the changes so far have led to. A job that it returns no longer counts as waiting.
     pub(in crate::hub) fn poll(&mut self) -> Option<BatchEvent> {
         while let Some(scoped) = self.changed.pop_first() {
-            let first = self.waiting.get(&scoped).and_then(BTreeSet::first).copied();
+            let first = self
+                .waiting
+                .get(&scoped)
+                .and_then(SortedSet::first)
+                .copied();
             let event = match first {
                 Some(job) => self.release(&scoped, job).inspect(|_| {
                     self.changed.insert(scoped);

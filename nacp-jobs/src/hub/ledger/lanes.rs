@@ -1,6 +1,6 @@
 //! Keeps the tasks that wait for archived records, and fetches those.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use nacp_link::RunningId;
 use nacp_proto::{AppId, Signal};
@@ -11,6 +11,7 @@ use crate::ids::JobId;
 use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
+use crate::sorted::SortedMap;
 
 impl Ledger {
     /// Returns whether an app's next request would overtake an earlier one.
@@ -48,7 +49,7 @@ impl Ledger {
         self.deferred.lane(lane.clone()).push_front(waiting);
     }
 
-    pub(in crate::hub) fn take_lanes(&mut self) -> BTreeMap<Lane, VecDeque<Waiting>> {
+    pub(in crate::hub) fn take_lanes(&mut self) -> SortedMap<Lane, VecDeque<Waiting>> {
         self.deferred.take_all()
     }
 

@@ -1,11 +1,12 @@
 //! The limiters of all names: when they expire, and what the store is to hold of them. Times are milliseconds.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use nacp_proto::Text;
 
 use super::Scheduler;
 use super::pace::Pace;
+use crate::sorted::SortedSet;
 
 /// A job name, and a concurrency key unless the rate is that of the whole name.
 pub(in crate::hub) type Limiter = (Text, Option<Text>);
@@ -15,7 +16,7 @@ const MAX_AGE: u64 = 400 * 86_400_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Rates {
-    expiries: BTreeSet<(u64, Text)>,
+    expiries: SortedSet<(u64, Text)>,
     /// Each with the microsecond of its last start, or `None` once it has expired.
     changes: VecDeque<(Limiter, Option<i64>)>,
 }

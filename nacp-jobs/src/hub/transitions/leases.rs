@@ -1,7 +1,5 @@
 //! What a worker's arrival, silence and list of attempts mean for its jobs (specification, 16.2).
 
-use std::collections::BTreeSet;
-
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::AppId;
 
@@ -16,6 +14,7 @@ use crate::hub::placement::{Listing, Placement};
 use crate::hub::timers::Timers;
 use crate::ids::JobId;
 use crate::io::Io;
+use crate::sorted::SortedSet;
 use crate::wire::Held;
 
 pub(in crate::hub) fn handle_member(
@@ -149,7 +148,7 @@ fn reconcile(
     callers: &mut Callers,
     app: &AppId,
     held: Vec<Held>,
-) -> BTreeSet<JobId> {
+) -> SortedSet<JobId> {
     for held in &held {
         unconfirmed::confirm_attempt(io, ledger, placement, callers, app, &held.key);
     }
