@@ -4,6 +4,8 @@ mod group;
 mod hash;
 mod superseded;
 
+use std::fmt::Debug;
+
 use hashbrown::HashMap;
 use nacp_link::{Cause, LinkChange, LinkState, Settlement};
 use nacp_proto::{AppId, RequestKind, Text};
@@ -41,6 +43,45 @@ impl Parts<'_> {
     }
 }
 
+/// What the endpoint passes to its dispatcher. As a trait object, that is linked only into programs that dispatch.
+pub(crate) trait DispatcherInputs: Debug + Send + Sync {
+    fn submit(
+        &mut self,
+        parts: &mut Parts<'_>,
+        submission: Submission,
+        placement: Placement,
+    ) -> CallId;
+
+    /// Reacts to the changed members and to the caller's notes, and sends what can be sent.
+    fn advance(&mut self, parts: &mut Parts<'_>, members: Option<SortedSet<AppId>>);
+
+    fn handle_link(&mut self, change: &LinkChange);
+
+    fn handle_room(&mut self, app: &AppId);
+
+    fn handle_group_due(&mut self, id: GroupId);
+
+    fn handle_task_due(&mut self, parts: &mut Parts<'_>, call: CallId);
+
+    fn handle_located(
+        &mut self,
+        parts: &mut Parts<'_>,
+        id: GroupId,
+        app: &AppId,
+        settlement: &Settlement,
+    );
+
+    fn stop_superseded(&mut self, parts: &mut Parts<'_>, app: &AppId);
+
+    fn handle_superseded(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        key: &JobKey,
+        settlement: &Settlement,
+    );
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Dispatcher {
     config: Config,
@@ -59,7 +100,40 @@ impl Dispatcher {
         }
     }
 
-    pub(crate) fn submit(
+    fn update(
+        &mut self,
+        parts: &mut Parts<'_>,
+        id: GroupId,
+        update: impl FnOnce(&mut Group, &mut Context<'_>),
+    ) {
+        if let Some(group) = self.groups.get_mut(&id) {
+            update(group, &mut parts.with(&mut self.superseded, &self.config));
+            self.due.insert(id);
+        }
+    }
+
+    fn read_notes(&mut self, parts: &mut Parts<'_>) {
+        while let Some((call, note)) = parts.caller.poll_note() {
+            if let Some(id) = self.by_call.get(&call) {
+                self.update(parts, *id, |group, cx| group.handle_note(cx, call, note));
+            }
+            if matches!(note, Note::Finished { .. }) {
+                self.by_call.remove(&call);
+            }
+        }
+    }
+
+    fn wake(&mut self, app: &AppId, has_unregistered: Option<bool>) {
+        for (id, group) in self.groups.iter_mut() {
+            if group.handle_link(app, has_unregistered) {
+                self.due.insert(*id);
+            }
+        }
+    }
+}
+
+impl DispatcherInputs for Dispatcher {
+    fn submit(
         &mut self,
         parts: &mut Parts<'_>,
         submission: Submission,
@@ -88,20 +162,7 @@ impl Dispatcher {
         call
     }
 
-    fn update(
-        &mut self,
-        parts: &mut Parts<'_>,
-        id: GroupId,
-        update: impl FnOnce(&mut Group, &mut Context<'_>),
-    ) {
-        if let Some(group) = self.groups.get_mut(&id) {
-            update(group, &mut parts.with(&mut self.superseded, &self.config));
-            self.due.insert(id);
-        }
-    }
-
-    /// Reacts to the changed members and to the caller's notes, and sends what can be sent.
-    pub(crate) fn advance(&mut self, parts: &mut Parts<'_>, members: Option<SortedSet<AppId>>) {
+    fn advance(&mut self, parts: &mut Parts<'_>, members: Option<SortedSet<AppId>>) {
         self.read_notes(parts);
         if let Some(apps) = members {
             for id in self.groups.keys().copied().collect::<Vec<_>>() {
@@ -125,46 +186,27 @@ impl Dispatcher {
         }
     }
 
-    fn read_notes(&mut self, parts: &mut Parts<'_>) {
-        while let Some((call, note)) = parts.caller.poll_note() {
-            if let Some(id) = self.by_call.get(&call) {
-                self.update(parts, *id, |group, cx| group.handle_note(cx, call, note));
-            }
-            if matches!(note, Note::Finished { .. }) {
-                self.by_call.remove(&call);
-            }
-        }
-    }
-
-    pub(crate) fn handle_link(&mut self, change: &LinkChange) {
+    fn handle_link(&mut self, change: &LinkChange) {
         let has_unregistered = change.cause == Cause::Unregistered;
         let is_known = has_unregistered || change.state == LinkState::Online;
         self.wake(&change.app, is_known.then_some(has_unregistered));
     }
 
-    pub(crate) fn handle_room(&mut self, app: &AppId) {
+    fn handle_room(&mut self, app: &AppId) {
         self.wake(app, None);
     }
 
-    fn wake(&mut self, app: &AppId, has_unregistered: Option<bool>) {
-        for (id, group) in self.groups.iter_mut() {
-            if group.handle_link(app, has_unregistered) {
-                self.due.insert(*id);
-            }
-        }
-    }
-
-    pub(crate) fn handle_group_due(&mut self, id: GroupId) {
+    fn handle_group_due(&mut self, id: GroupId) {
         self.due.insert(id);
     }
 
-    pub(crate) fn handle_task_due(&mut self, parts: &mut Parts<'_>, call: CallId) {
+    fn handle_task_due(&mut self, parts: &mut Parts<'_>, call: CallId) {
         if let Some(id) = self.by_call.get(&call) {
             self.update(parts, *id, |group, cx| group.handle_task_due(cx, call));
         }
     }
 
-    pub(crate) fn handle_located(
+    fn handle_located(
         &mut self,
         parts: &mut Parts<'_>,
         id: GroupId,
@@ -176,13 +218,13 @@ impl Dispatcher {
         });
     }
 
-    pub(crate) fn stop_superseded(&mut self, parts: &mut Parts<'_>, app: &AppId) {
+    fn stop_superseded(&mut self, parts: &mut Parts<'_>, app: &AppId) {
         if parts.directory.get(app).is_some() {
             self.superseded.handle_reachable(parts.io, app);
         }
     }
 
-    pub(crate) fn handle_superseded(
+    fn handle_superseded(
         &mut self,
         io: &mut Io,
         app: &AppId,

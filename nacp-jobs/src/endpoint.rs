@@ -15,7 +15,7 @@ use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use crate::caller::Caller;
 use crate::config::Config;
 use crate::directory::{Announcer, Directory, Feed};
-use crate::dispatcher::{Dispatcher, Parts};
+use crate::dispatcher::{Dispatcher, DispatcherInputs, Parts};
 use crate::effect::Outcome;
 use crate::hub::HubInputs;
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
@@ -44,12 +44,14 @@ pub struct Endpoint {
     worker: Box<Worker>,
     hub: Option<Box<dyn HubInputs>>,
     caller: Box<Caller>,
-    dispatcher: Box<Dispatcher>,
+    /// Created for the first call that names no worker.
+    dispatcher: Option<Box<dyn DispatcherInputs>>,
     streams: Box<Streams>,
     directory: Directory,
     announcer: Announcer,
     /// Set at a gateway.
     feed: Option<Feed>,
+    config: Config,
     startup: Startup,
     shutdown: Option<Shutdown>,
     /// Whether a machine has had an input since they were last advanced. Ability calls leave it unset.
@@ -72,9 +74,10 @@ impl Endpoint {
             hub: None,
             streams: Box::new(Streams::new(config.stream_window)),
             caller: Box::default(),
-            dispatcher: Box::new(Dispatcher::new(config)),
+            dispatcher: None,
             directory: Directory::new(now),
             announcer: Announcer::default(),
+            config,
             startup: Startup::default(),
             shutdown: None,
             is_dirty: false,
@@ -100,15 +103,15 @@ impl Endpoint {
         self.is_dirty = true;
     }
 
-    const fn dispatching(&mut self) -> (&mut Dispatcher, Parts<'_>) {
-        (
-            &mut self.dispatcher,
-            Parts {
+    fn with_dispatcher(&mut self, input: impl FnOnce(&mut dyn DispatcherInputs, &mut Parts<'_>)) {
+        if let Some(dispatcher) = &mut self.dispatcher {
+            let mut parts = Parts {
                 io: &mut self.io,
                 caller: &mut self.caller,
                 directory: &self.directory,
-            },
-        )
+            };
+            input(dispatcher.as_mut(), &mut parts);
+        }
     }
 
     /// Reports the wall clock. A step is corrected in the stored expiry times and in a hub's later dates; no timer depends on it.
@@ -389,7 +392,14 @@ impl Endpoint {
         let opening = submission
             .has_streams
             .then(|| self.open_call(&mut submission, None));
-        let (dispatcher, mut parts) = self.dispatching();
+        let dispatcher = self
+            .dispatcher
+            .get_or_insert_with(|| Box::new(Dispatcher::new(self.config.clone())));
+        let mut parts = Parts {
+            io: &mut self.io,
+            caller: &mut self.caller,
+            directory: &self.directory,
+        };
         let call = dispatcher.submit(&mut parts, submission, placement);
         if let Some(opening) = opening {
             self.streams.add_call(&self.io, call, &opening, None);

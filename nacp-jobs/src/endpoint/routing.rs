@@ -84,8 +84,7 @@ impl Endpoint {
         if !self.hub.as_ref().is_some_and(|hub| hub.is_finishing()) {
             self.worker.notify_idle(&mut self.io);
         }
-        let (dispatcher, mut parts) = self.dispatching();
-        dispatcher.advance(&mut parts, members);
+        self.with_dispatcher(|it, parts| it.advance(parts, members));
         self.caller.advance(&mut self.io);
         self.advance_shutdown();
         self.is_dirty = self.caller.has_notes() || self.io.has_local_events();
@@ -122,14 +121,12 @@ impl Endpoint {
             }
             Timer::Routes => self.startup.update(io),
             Timer::Shutdown => self.advance_shutdown(),
-            Timer::Group(group) => self.dispatcher.handle_group_due(group),
+            Timer::Group(group) => self.with_dispatcher(|it, _| it.handle_group_due(group)),
             Timer::Task(call) => {
-                let (dispatcher, mut parts) = self.dispatching();
-                dispatcher.handle_task_due(&mut parts, call);
+                self.with_dispatcher(|it, parts| it.handle_task_due(parts, call));
             }
             Timer::Supersede(app) => {
-                let (dispatcher, mut parts) = self.dispatching();
-                dispatcher.stop_superseded(&mut parts, &app);
+                self.with_dispatcher(|it, parts| it.stop_superseded(parts, &app));
             }
         }
     }
@@ -224,7 +221,7 @@ impl Endpoint {
             Event::Room(app) => {
                 self.handle_room(app);
                 self.caller.handle_room(app);
-                self.dispatcher.handle_room(app);
+                self.with_dispatcher(|it, _| it.handle_room(app));
             }
             Event::Link(change) => self.handle_link(change),
             Event::Elsewhere(app) => self
@@ -258,7 +255,7 @@ impl Endpoint {
         self.worker
             .handle_link(&mut self.io, &change.app, change.state);
         self.caller.handle_link(&mut self.io, &change.app);
-        self.dispatcher.handle_link(change);
+        self.with_dispatcher(|it, _| it.handle_link(change));
         self.announcer.announce(&mut self.io, &change.app);
         self.startup.update(&mut self.io);
         self.handle_member(&change.app);
@@ -301,13 +298,13 @@ impl Endpoint {
                 self.directory.handle_page(io, &gateway, &settlement)
             }
             Some(Purpose::Declare(app)) => self.announcer.handle_settled(io, &app, &settlement),
-            Some(Purpose::Supersede(app, key)) => {
-                self.dispatcher
-                    .handle_superseded(io, &app, &key, &settlement)
-            }
+            Some(Purpose::Supersede(app, key)) => self.with_dispatcher(|it, parts| {
+                it.handle_superseded(parts.io, &app, &key, &settlement)
+            }),
             Some(Purpose::Locate(group, app)) => {
-                let (dispatcher, mut parts) = self.dispatching();
-                dispatcher.handle_located(&mut parts, group, &app, &settlement);
+                self.with_dispatcher(|it, parts| {
+                    it.handle_located(parts, group, &app, &settlement)
+                });
             }
             Some(Purpose::StreamPart(run)) => self
                 .streams(self.io.now)
