@@ -1,4 +1,5 @@
 mod jobs;
+mod store;
 
 use std::fmt;
 
@@ -22,6 +23,7 @@ use crate::{
     IntoAppId, IntoJob, JobContext, JobHandler, JobStorage, Listener, NApp, Reconnect,
     RegisterPolicy, ScheduleError, Sockets, StorageError, Transport, TransportError,
 };
+use store::Store;
 
 /// An error returned by [`Builder::start`].
 #[derive(Debug, Error)]
@@ -139,8 +141,8 @@ pub struct Builder {
     form: Form,
     stream_capacity: usize,
     jobs: nacp_jobs::Config,
-    storage: Option<Arc<dyn JobStorage>>,
-    hub: Option<Hub>,
+    storage: Option<Store<Arc<dyn JobStorage>>>,
+    hub: Option<Store<Hub>>,
     names: Option<PathBuf>,
     pub(crate) seed: Option<[u8; 32]>,
     /// Runs once the app exists, before it accepts connections.
@@ -455,11 +457,12 @@ impl Builder {
 
     async fn start_node(self) -> Result<NApp, StartError> {
         cooperate().await;
-        let hub_jobs: Vec<_> = self.hub.iter().flat_map(Hub::entries).collect();
+        let hub = self.hub.as_ref().map(|hub| &hub.inner);
+        let hub_jobs: Vec<_> = hub.into_iter().flat_map(Hub::entries).collect();
         let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
         decl.events.extend_from_slice(&hub_jobs);
         let config = self.config?;
-        self.hub.as_ref().map_or(Ok(()), Hub::check)?;
+        hub.map_or(Ok(()), Hub::check)?;
         // A generated id may differ at each start, so a hub's store belongs to the prefix.
         let owner = config.app_id().clone();
         let (config, name) = match config.app_id() {
@@ -485,14 +488,13 @@ impl Builder {
 
         let seed = self.seed.map_or_else(random_seed, Ok)?;
         let node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
-        let stored = match &self.storage {
-            Some(storage) => Some(storage.load().await.map_err(StartError::Jobs)?),
-            None => None,
-        };
-        let index = match &self.hub {
-            Some(hub) => Some(hub.take_over_as(&owner).await.map_err(StartError::Jobs)?),
-            None => None,
-        };
+        let mut loaded = Vec::new();
+        if let Some(storage) = &self.storage {
+            loaded.push(storage.load(&owner).await.map_err(StartError::Jobs)?);
+        }
+        if let Some(hub) = &self.hub {
+            loaded.push(hub.load(&owner).await.map_err(StartError::Jobs)?);
+        }
         let listeners = bind(&*transport, self.listens).await?;
         if let Some(address) = beyond_loopback(&listeners) {
             if self.policy.is_none() && !self.admits_everybody {
@@ -511,8 +513,8 @@ impl Builder {
         options.middleware = self.middleware;
         options.policy = self.policy;
         options.fabric = self.fabric;
-        options.storage = self.storage;
-        options.hub = self.hub;
+        options.storage = self.storage.map(|storage| storage.inner);
+        options.hub = self.hub.map(|hub| hub.inner);
         options.reconnect = self.reconnect;
         options.auth = self.auth;
         options.exposes_auth = self.exposes_auth;
@@ -528,11 +530,8 @@ impl Builder {
         if let Some(on_start) = self.on_start {
             on_start(&napp);
         }
-        if let Some(entries) = stored {
-            driver.restore(entries);
-        }
-        if let Some(index) = index {
-            driver.start_hub(index);
+        for resume in loaded {
+            resume(&driver);
         }
         for listener in listeners {
             driver.accept_from(listener);

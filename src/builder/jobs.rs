@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::store::Store;
 use super::{Builder, StartError};
 use crate::hub::StoreFormat;
 use crate::{HubConfig, HubStorage, JobStorage};
@@ -15,7 +16,7 @@ impl Builder {
     /// rejoin them. A job is [quarantined](crate::JobInfo::quarantined) if it cannot be decoded, or if it has crashed the
     /// process five times without a new checkpoint. Failed writes are retried; see [`NApp::health`](crate::NApp::health).
     pub fn jobs(mut self, storage: impl JobStorage) -> Self {
-        self.storage = Some(Arc::new(storage));
+        self.storage = Some(Store::of_worker(Arc::new(storage)));
         self
     }
 
@@ -34,7 +35,7 @@ impl Builder {
     /// callers' new requests wait for the next hub. After an unregister they fail until the caller has reconnected.
     #[doc(alias("queue", "broker"))]
     pub fn hub(mut self, storage: impl HubStorage, config: HubConfig) -> Self {
-        self.hub = Some(nacp_runtime::Hub::new(storage, config));
+        self.hub = Some(Store::of_hub(nacp_runtime::Hub::new(storage, config)));
         self
     }
 
@@ -47,7 +48,8 @@ impl Builder {
         let (config, Some(hub)) = (self.config?, self.hub) else {
             return Ok(());
         };
-        hub.check_store(config.app_id())
+        hub.inner
+            .check_store(config.app_id())
             .await
             .map_err(StartError::Jobs)
     }
@@ -58,7 +60,7 @@ impl Builder {
         let (config, Some(hub)) = (self.config?, self.hub) else {
             return Ok(None);
         };
-        let inspected = hub.inspect_store(config.app_id()).await;
+        let inspected = hub.inner.inspect_store(config.app_id()).await;
         inspected.map_err(StartError::Jobs)
     }
 
