@@ -93,7 +93,8 @@ impl State {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the endpoint handles them")]
+    // The enums are non-exhaustive, so the compiler demands a last arm. The lint fails if a known variant can reach it.
+    #[deny(clippy::wildcard_enum_match_arm)]
     #[cold]
     fn route_rare_event(&mut self, event: Event, driver: &Arc<Driver>, out: &mut Deferred) {
         let (pending, observers, wakes) = (&mut self.pending, &mut self.observers, &mut out.wakes);
@@ -139,12 +140,22 @@ impl State {
                 driver.ended.cancel();
                 driver.tasks.close();
             }
-            _ => {}
+            // `route_event` has taken these.
+            Event::Settled { .. } | Event::Request(_) | Event::Notified { .. } => {}
+            // An ability's caller has no reader for progress or parts.
+            Event::Process { .. } | Event::Told { .. } => {}
+            // Only the endpoint's machines use these.
+            Event::Signal { .. }
+            | Event::Elsewhere(_)
+            | Event::Unsent(_)
+            | Event::Segment { .. } => {}
+            _ => warn_of_unknown("an event of nacp-link"),
         }
     }
 
     // Out of line, so that the path of ability calls stays small.
     #[inline(never)]
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn route(&mut self, now: Instant, effect: Effect, driver: &Arc<Driver>, out: &mut Deferred) {
         let (notices, wakes) = (&mut self.observers.notices, &mut out.wakes);
         match effect {
@@ -199,7 +210,15 @@ impl State {
                 wakes.wake(self.pending.streams.remove(&(owner, Half::Reader)))
             }
             Effect::RoutesChanged => wakes.wake(self.pending.senders.wakers()),
-            Effect::Node(_) | Effect::Transmit | _ => {}
+            // `drain` has done what these ask for.
+            Effect::Node(_) | Effect::Transmit => {}
+            _ => warn_of_unknown("an effect of nacp-jobs"),
         }
     }
+}
+
+/// A later version of a lower crate can add a variant.
+#[cold]
+fn warn_of_unknown(output: &str) {
+    tracing::warn!(output, "ignoring an unknown output: update nacp-runtime");
 }
