@@ -11,6 +11,7 @@ mod path;
 mod refusal;
 mod remedy;
 mod scalar;
+mod steps;
 mod tagged;
 mod translation;
 mod typed_array;
@@ -18,7 +19,6 @@ mod typed_array;
 use std::any::type_name;
 use std::borrow::Cow;
 use std::hint::cold_path;
-use std::str::FromStr;
 
 use serde::de::{self, DeserializeOwned, Visitor};
 
@@ -32,9 +32,9 @@ use access::Entries;
 use adaptations::Adaptations;
 use error::{Refused, unexpected};
 use number::Number;
-use passes::Failure;
+use passes::{Failure, Target};
 use path::Position;
-use scalar::Scalar;
+use steps::Sequence;
 use tagged::Tagged;
 use translation::Key;
 use typed_array::TypedArray;
@@ -51,50 +51,51 @@ pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
     match binary.read_all() {
         Ok(value) if error::refused() == before => Ok(value),
-        Ok(value) => Ok(read_signed(cbor, before)
-            .or_else(|| read_with_addresses(cbor, before))
-            .unwrap_or(value)),
-        Err(error) => {
+        first => {
             cold_path();
-            read_again(cbor, method, Failure::new(error, &binary))
+            read_again(cbor, method, before, first, &binary)
         }
     }
 }
 
-/// Reads a type again if the binary pass has read it by discarding an address.
+/// Runs the passes that follow the binary one. This is all of them that is compiled for each type.
 #[cold]
-fn read_with_addresses<T: DeserializeOwned>(cbor: &[u8], before: Refused) -> Option<T> {
-    if error::refused().addresses == before.addresses {
-        return None;
+fn read_again<T: DeserializeOwned>(
+    cbor: &[u8],
+    method: Method,
+    before: Refused,
+    first: Result<T>,
+    binary: &Reader<'_>,
+) -> Result<T> {
+    let mut values = Values {
+        latest: None,
+        kept: None,
+    };
+    match first {
+        Ok(value) => {
+            values.kept = Some(value);
+            passes::verify(cbor, before, &mut values);
+        }
+        Err(error) => passes::recover(cbor, method, Failure::new(error, binary), &mut values)?,
     }
-    Reader::new(Scanner::new(cbor), Pass::Translating)
-        .read_all()
-        .ok()
+    // A recovery that succeeds has kept a value.
+    values.kept.ok_or(PayloadReadError::TooWide)
 }
 
-/// Reads a type again if a pass has read it by discarding an integer that it takes only as signed.
-#[cold]
-fn read_signed<T: DeserializeOwned>(cbor: &[u8], before: Refused) -> Option<T> {
-    let mut value = None;
-    let is_needed = error::refused().wide_integers != before.wide_integers
-        && passes::needs_signed(cbor, &mut |reader| {
-            value = Some(reader.read_all()?);
-            Ok(())
-        });
-    value.filter(|_| is_needed)
+struct Values<T> {
+    latest: Option<T>,
+    kept: Option<T>,
 }
 
-/// Runs the passes that follow the binary one.
-#[cold]
-fn read_again<T: DeserializeOwned>(cbor: &[u8], method: Method, failure: Failure) -> Result<T> {
-    let before = error::refused();
-    // A pass that succeeds replaces this.
-    let mut value = Err(PayloadReadError::TooWide);
-    passes::retry(cbor, method, failure, &mut |reader| {
-        value = Ok(reader.read_all()?);
+impl<T: DeserializeOwned> Target for Values<T> {
+    fn read(&mut self, reader: &mut Reader<'_>) -> Result<()> {
+        self.latest = Some(reader.read_all()?);
         Ok(())
-    })?;
-    read_signed(cbor, before).map_or(value, Ok)
+    }
+
+    fn keep(&mut self) {
+        self.kept = self.latest.take();
+    }
 }
 
 /// The ways to read a payload, in the order in which they are tried.
@@ -153,122 +154,6 @@ impl<'de> Reader<'de> {
     }
 
     #[inline]
-    fn is_at_key(&self) -> bool {
-        self.key_at == self.scanner.at() && self.key_at != 0
-    }
-
-    /// Returns whether the next item is a map key in the readable form, where every key is a string.
-    #[inline]
-    fn is_at_string_key(&self) -> bool {
-        self.pass == Pass::Readable
-            && self.is_at_key()
-            && self.peek().is_ok_and(|head| head.is(Major::Text))
-    }
-
-    fn parse_key<T: FromStr>(&mut self, expected: &dyn de::Expected) -> Result<T> {
-        let head = self.scanner.head()?;
-        let key = self.scanner.string(head)?;
-        let parsed = str::from_utf8(&key).ok().and_then(|key| key.parse().ok());
-        parsed.ok_or_else(|| de::Error::invalid_value(de::Unexpected::Other("map key"), expected))
-    }
-
-    /// The next head that is no tag.
-    #[inline]
-    fn head(&mut self) -> Result<Head> {
-        loop {
-            let head = self.scanner.head()?;
-            if !head.is(Major::Tag) {
-                return Ok(head);
-            }
-        }
-    }
-
-    /// The next head, which stays where it is.
-    fn peek(&self) -> Result<Head> {
-        Ok(self.scanner.clone().head()?)
-    }
-
-    fn number(&mut self, expected: &dyn de::Expected) -> Result<Number> {
-        Number::read(&mut self.scanner, expected)
-    }
-
-    #[inline]
-    fn unsigned<T: TryFrom<u128> + From<u8>>(&mut self, expected: &dyn de::Expected) -> Result<T> {
-        if let Some(small) = self.scanner.take_small_unsigned() {
-            return Ok(small.into());
-        }
-        let number = self.number(expected)?.unsigned(expected)?;
-        T::try_from(number).map_err(|_| PayloadReadError::TooWide)
-    }
-
-    /// Reads a number that is most likely a float.
-    #[inline]
-    fn float(&mut self, expected: &dyn de::Expected) -> Result<Number> {
-        let mut ahead = self.scanner.clone();
-        let head = ahead.head()?;
-        let number = match head.float() {
-            Some(float) => Number::Float(float),
-            None if head.is(Major::Unsigned) => Number::Positive(head.argument.into()),
-            None if head.is(Major::Negative) => Number::negative(head.argument),
-            None => return self.number(expected),
-        };
-        self.scanner = ahead;
-        Ok(number)
-    }
-
-    fn f32(&mut self, expected: &dyn de::Expected) -> Result<f32> {
-        self.float(expected)?.f32()
-    }
-
-    fn f64(&mut self, expected: &dyn de::Expected) -> Result<f64> {
-        self.float(expected)?.f64()
-    }
-
-    fn signed<T: TryFrom<i128>>(&mut self, expected: &dyn de::Expected) -> Result<T> {
-        let number = self.number(expected)?.signed(expected)?;
-        T::try_from(number).map_err(|_| PayloadReadError::TooWide)
-    }
-
-    /// Reads a string that is not short.
-    #[inline]
-    fn other_text(&mut self, expected: &dyn de::Expected) -> Result<Cow<'de, str>> {
-        if self.adaptations.is_some()
-            && let Some(key) = self.adapt_text()
-        {
-            return Ok(Cow::Owned(key));
-        }
-        let head = self.head()?;
-        if head.is(Major::Text) {
-            self.utf8(head)
-        } else {
-            Err(unexpected(head, expected))
-        }
-    }
-
-    /// Reads the name of a field or variant that is not a short string.
-    fn other_identifier(&mut self, expected: &dyn de::Expected) -> Result<Key<'de>> {
-        if let Some(name) = self.adapt_identifier(expected) {
-            return Ok(name);
-        }
-        let head = self.head()?;
-        if head.is(Major::Unsigned) {
-            Ok(Key::Scalar(Scalar::Unsigned(head.argument)))
-        } else if head.is(Major::Text) {
-            self.utf8(head).map(Key::Text)
-        } else {
-            Err(unexpected(head, expected))
-        }
-    }
-
-    fn utf8(&mut self, head: Head) -> Result<Cow<'de, str>> {
-        let text = match self.scanner.string(head)? {
-            Cow::Borrowed(text) => str::from_utf8(text).ok().map(Cow::Borrowed),
-            Cow::Owned(text) => String::from_utf8(text).ok().map(Cow::Owned),
-        };
-        text.ok_or(PayloadReadError::NotUtf8)
-    }
-
-    #[inline]
     fn bytes<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         match self.scanner.string(head)? {
             Cow::Borrowed(bytes) => visitor.visit_borrowed_bytes(bytes),
@@ -278,32 +163,16 @@ impl<'de> Reader<'de> {
 
     fn seq<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         let mut items = Entries::new(self, head);
-        match visitor.visit_seq(&mut items) {
-            Ok(value) => items.finish(value),
-            Err(error) => {
-                items.note_failure();
-                Err(error)
-            }
-        }
-    }
-
-    fn expect_seq<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
-        if head.is(Major::Array) {
-            self.seq(head, visitor)
-        } else {
-            Err(unexpected(head, &visitor))
-        }
+        let value = visitor.visit_seq(&mut items);
+        items.finish(value.is_ok())?;
+        value
     }
 
     fn map<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         let mut entries = Entries::new(self, head);
-        match visitor.visit_map(&mut entries) {
-            Ok(value) => entries.finish(value),
-            Err(error) => {
-                entries.note_failure();
-                Err(error)
-            }
-        }
+        let value = visitor.visit_map(&mut entries);
+        entries.finish(value.is_ok())?;
+        value
     }
 
     /// Behind a head that is no tag.
@@ -363,27 +232,7 @@ fn simple<'de, V: Visitor<'de>>(head: Head, visitor: V) -> Result<V::Value> {
     }
 }
 
-macro_rules! integers {
-    ($($method:ident $visit:ident $read:ident),+ $(,)?) => {
-        $(#[inline]
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            if !is_primitive(type_name::<V>())
-                && self.adaptations.is_some()
-                && let Some(number) = self.adapt_number(&visitor)
-            {
-                return number.visit(visitor);
-            }
-            let value = if self.is_at_string_key() {
-                self.parse_key(&visitor)?
-            } else {
-                self.$read(&visitor)?
-            };
-            visitor.$visit(value)
-        })+
-    };
-}
-
-macro_rules! floats {
+macro_rules! numbers {
     ($($method:ident $visit:ident $read:ident),+ $(,)?) => {
         $(#[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -402,7 +251,7 @@ macro_rules! floats {
 impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     type Error = PayloadReadError;
 
-    integers! {
+    numbers! {
         deserialize_u8 visit_u8 unsigned,
         deserialize_u16 visit_u16 unsigned,
         deserialize_u32 visit_u32 unsigned,
@@ -413,9 +262,6 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         deserialize_i32 visit_i32 signed,
         deserialize_i64 visit_i64 signed,
         deserialize_i128 visit_i128 signed,
-    }
-
-    floats! {
         deserialize_f32 visit_f32 f32,
         deserialize_f64 visit_f64 f64,
     }
@@ -435,15 +281,8 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if self.is_at_string_key() {
-            let value = self.parse_key(&visitor)?;
-            return visitor.visit_bool(value);
-        }
-        let head = self.head()?;
-        match head.bool() {
-            Some(value) => visitor.visit_bool(value),
-            None => Err(unexpected(head, &visitor)),
-        }
+        let value = self.boolean(&visitor)?;
+        visitor.visit_bool(value)
     }
 
     fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -451,11 +290,11 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if let Some(text) = self.scanner.take_short_text() {
-            let text = str::from_utf8(text).map_err(|_| PayloadReadError::NotUtf8)?;
-            return visitor.visit_borrowed_str(text);
-        }
-        visit_text(self.other_text(&visitor)?, visitor)
+        let text = match self.short_text() {
+            Some(text) => Cow::Borrowed(text?),
+            None => self.other_text(&visitor)?,
+        };
+        visit_text(text, visitor)
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -467,8 +306,10 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         let head = self.head()?;
         if head.is(Major::Bytes) || self.takes_text_as_bytes(head, &visitor) {
             self.bytes(head, visitor)
+        } else if head.is(Major::Array) {
+            self.seq(head, visitor)
         } else {
-            self.expect_seq(head, visitor)
+            Err(unexpected(head, &visitor))
         }
     }
 
@@ -478,20 +319,16 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if !self.peek()?.is_nothing() {
-            return visitor.visit_some(self);
+        if self.take_nothing()? {
+            visitor.visit_none()
+        } else {
+            visitor.visit_some(self)
         }
-        self.scanner.head()?;
-        visitor.visit_none()
     }
 
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let head = self.head()?;
-        if head.is_nothing() {
-            visitor.visit_unit()
-        } else {
-            Err(unexpected(head, &visitor))
-        }
+        self.unit(&visitor)?;
+        visitor.visit_unit()
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(
@@ -514,17 +351,10 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let mut tag = None;
-        let mut head = self.scanner.head()?;
-        while head.is(Major::Tag) {
-            tag = Some(head.argument);
-            head = self.scanner.head()?;
+        match self.sequence(&visitor)? {
+            Sequence::Array(head) => self.seq(head, visitor),
+            Sequence::Bytes(bytes, tag) => visitor.visit_seq(TypedArray::new(tag, &bytes)?),
         }
-        if !head.is(Major::Bytes) {
-            return self.expect_seq(head, visitor);
-        }
-        let bytes = self.scanner.string(head)?;
-        visitor.visit_seq(TypedArray::new(tag, &bytes)?)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
@@ -541,12 +371,8 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let head = self.head()?;
-        if head.is(Major::Map) {
-            self.map(head, visitor)
-        } else {
-            Err(unexpected(head, &visitor))
-        }
+        let head = self.map_head(&visitor)?;
+        self.map(head, visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -567,38 +393,28 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         if name == tagged::ENUM {
             return tagged::visit(self, visitor);
         }
-        let before = self.scanner.clone();
-        let head = self.head()?;
-        if head.is(Major::Text) {
-            self.scanner = before;
+        let Some(head) = self.variant_head(&visitor)? else {
             return visitor.visit_enum(access::UnitVariant(self));
-        }
-        if !head.is(Major::Map) {
-            return Err(unexpected(head, &visitor));
-        }
+        };
         let mut entries = Entries::new(self, head);
-        match visitor.visit_enum(&mut entries) {
-            Ok(value) => entries.finish(value),
-            Err(error) => {
-                entries.note_failure();
-                Err(error)
-            }
-        }
+        let value = visitor.visit_enum(&mut entries);
+        entries.finish(value.is_ok())?;
+        value
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if let Some(name) = self.scanner.take_short_text() {
-            let name = str::from_utf8(name).map_err(|_| PayloadReadError::NotUtf8)?;
-            return visitor.visit_borrowed_str(name);
-        }
-        match self.other_identifier(&visitor)? {
+        let key = match self.short_text() {
+            Some(name) => Key::Text(Cow::Borrowed(name?)),
+            None => self.other_identifier(&visitor)?,
+        };
+        match key {
             Key::Scalar(scalar) => scalar.visit(visitor),
             Key::Text(text) => visit_text(text, visitor),
         }
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.scanner.skip_item(crate::scan::MAX_DEPTH)?;
+        self.skip()?;
         visitor.visit_unit()
     }
 

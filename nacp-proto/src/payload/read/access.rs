@@ -33,21 +33,17 @@ impl<'a, 'de> Entries<'a, 'de> {
         Ok(!self.ended)
     }
 
-    /// Adds this container to the path of its visitor's error, unless that came after all entries.
-    #[inline]
-    pub(super) fn note_failure(&mut self) {
+    /// Checks that a visitor that has succeeded has taken everything. For one that has failed, it adds this container to the path
+    /// of the error, unless that came after all entries.
+    pub(super) fn finish(&mut self, has_succeeded: bool) -> Result<()> {
+        if has_succeeded && self.more()? {
+            return Err(de::Error::custom("more items than expected"));
+        }
         if !self.ended {
             self.reader.failed_at = self.reader.position();
             self.reader.failed_at.depth += 1;
         }
-    }
-
-    /// Gives `value` back if its visitor has taken everything.
-    pub(super) fn finish<T>(mut self, value: T) -> Result<T> {
-        if self.more()? {
-            return Err(de::Error::custom("more items than expected"));
-        }
-        Ok(value)
+        Ok(())
     }
 
     fn left(&self) -> Option<usize> {

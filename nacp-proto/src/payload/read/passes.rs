@@ -1,6 +1,7 @@
-//! The passes that follow a failed one. They share the type's one `Deserialize` instance, and are not generic themselves.
+//! The passes that follow the binary one. They share the type's one `Deserialize` instance, and are not generic themselves.
 
 use super::adaptations::{Adaptations, PRIMITIVES};
+use super::error::{Refused, refused};
 use super::path::{self, Position};
 use super::{Pass, PayloadReadError, Reader, Result, refusal, remedy};
 use crate::payload::rewrite::rewrite;
@@ -13,8 +14,14 @@ const MAX_REPAIRED: usize = 64 << 10;
 /// The most passes with adaptations, for each form. Each but the first follows a new refusal.
 const MAX_ADAPTED: usize = 8;
 
-/// Deserializes the requested type, and keeps the value.
-pub(super) type Attempt<'a> = &'a mut dyn FnMut(&mut Reader<'_>) -> Result<()>;
+/// The requested type.
+pub(super) trait Target {
+    /// Deserializes a value. A failure leaves the previous one as the latest.
+    fn read(&mut self, reader: &mut Reader<'_>) -> Result<()>;
+
+    /// Makes the latest value the result.
+    fn keep(&mut self);
+}
 
 /// The method of `Payload` that reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,21 +74,35 @@ impl Failure {
 }
 
 /// Tries every other way to read a payload. If all fail, the error is that of the pass that got furthest.
-pub(super) fn retry(
+pub(super) fn recover(
     cbor: &[u8],
     method: Method,
     mut failure: Failure,
-    attempt: Attempt<'_>,
+    target: &mut dyn Target,
 ) -> Result<()> {
-    let is_read = other_forms(cbor, &mut failure, attempt)
-        || (method != Method::ToValue && repaired(cbor, attempt))
+    let before = refused();
+    let is_read = other_forms(cbor, &mut failure, target)
+        || (method != Method::ToValue && repaired(cbor, target))
         || (!failure.is_final()
-            && (adapted(cbor, Pass::Translating, &mut failure, attempt)
-                || adapted(cbor, Pass::Readable, &mut failure, attempt)));
-    if is_read {
-        Ok(())
-    } else {
-        Err(failure.into_error(cbor, method))
+            && (adapted(cbor, Pass::Translating, &mut failure, target)
+                || adapted(cbor, Pass::Readable, &mut failure, target)));
+    if !is_read {
+        return Err(failure.into_error(cbor, method));
+    }
+    target.keep();
+    if needs_signed(cbor, before, target) {
+        target.keep();
+    }
+    Ok(())
+}
+
+/// Reads a type again if the binary pass has read it by discarding an address, or an integer that it takes only as signed.
+pub(super) fn verify(cbor: &[u8], before: Refused, target: &mut dyn Target) {
+    if needs_signed(cbor, before, target)
+        || (refused().addresses != before.addresses
+            && run(cbor, Pass::Translating, None, target).is_ok())
+    {
+        target.keep();
     }
 }
 
@@ -90,22 +111,24 @@ fn run(
     cbor: &[u8],
     pass: Pass,
     adaptations: Option<&Adaptations>,
-    attempt: Attempt<'_>,
+    target: &mut dyn Target,
 ) -> Outcome {
     let mut reader = Reader::new(Scanner::new(cbor), pass);
     reader.adaptations = adaptations;
     reader.translates |= adaptations.is_some();
-    attempt(&mut reader).map_err(|error| Failure::new(error, &reader))
+    target
+        .read(&mut reader)
+        .map_err(|error| Failure::new(error, &reader))
 }
 
 #[inline]
-fn other_forms(cbor: &[u8], furthest: &mut Failure, attempt: Attempt<'_>) -> bool {
+fn other_forms(cbor: &[u8], furthest: &mut Failure, target: &mut dyn Target) -> bool {
     for pass in [Pass::Readable, Pass::Translating] {
         // The empty map of a call without an argument has nothing to translate.
         if pass == Pass::Translating && cbor == [write::MAP] {
             break;
         }
-        let Err(later) = run(cbor, pass, None, attempt) else {
+        let Err(later) = run(cbor, pass, None, target) else {
             return true;
         };
         if later.position.at >= furthest.position.at
@@ -118,15 +141,15 @@ fn other_forms(cbor: &[u8], furthest: &mut Failure, attempt: Attempt<'_>) -> boo
 }
 
 /// Reads an empty map as null, and anything else without its duplicate keys.
-fn repaired(cbor: &[u8], attempt: Attempt<'_>) -> bool {
+fn repaired(cbor: &[u8], target: &mut dyn Target) -> bool {
     let mut read = |cbor: &[u8]| {
-        let refused = super::error::refused().addresses;
-        if let Err(mut failure) = run(cbor, Pass::Binary, None, attempt) {
-            return other_forms(cbor, &mut failure, attempt);
+        let before = refused().addresses;
+        if let Err(mut failure) = run(cbor, Pass::Binary, None, target) {
+            return other_forms(cbor, &mut failure, target);
         }
-        if super::error::refused().addresses != refused {
+        if refused().addresses != before {
             // A failure leaves the value of the binary pass in place.
-            let _ = run(cbor, Pass::Translating, None, attempt);
+            let _ = run(cbor, Pass::Translating, None, target);
         }
         true
     };
@@ -144,18 +167,18 @@ fn is_empty_map(cbor: &[u8]) -> bool {
 }
 
 /// Repeats a pass for as long as the type's refusals suggest a new adaptation.
-fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, attempt: Attempt<'_>) -> bool {
+fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, target: &mut dyn Target) -> bool {
     let mut adaptations = Adaptations::default();
     let mut has_tried_signed = false;
     for _ in 0..MAX_ADAPTED {
-        let (outcome, refusals) = refusal::record(|| run(cbor, pass, Some(&adaptations), attempt));
+        let (outcome, refusals) = refusal::record(|| run(cbor, pass, Some(&adaptations), target));
         let has_harmed = adaptations.may_have_caused(&refusals);
         let Err(later) = outcome else {
             return !has_harmed;
         };
         if !has_tried_signed && refusals.iter().any(refusal::Refusal::is_wide_unsigned) {
             has_tried_signed = true;
-            if run(cbor, pass, Some(&Adaptations::signed()), attempt).is_ok() {
+            if run(cbor, pass, Some(&Adaptations::signed()), target).is_ok() {
                 return true;
             }
         }
@@ -175,9 +198,12 @@ fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, attempt: Attempt<'_>
 }
 
 /// Reads wide integers as signed, and returns whether some visitor takes them only so. Up to 0.2.3 they were always signed.
-pub(super) fn needs_signed(cbor: &[u8], attempt: Attempt<'_>) -> bool {
+fn needs_signed(cbor: &[u8], before: Refused, target: &mut dyn Target) -> bool {
+    if refused().wide_integers == before.wide_integers {
+        return false;
+    }
     let mut refusals = |pass, adaptations| {
-        let (outcome, mut all) = refusal::record(|| run(cbor, pass, Some(&adaptations), attempt));
+        let (outcome, mut all) = refusal::record(|| run(cbor, pass, Some(&adaptations), target));
         all.retain(refusal::Refusal::is_wide_unsigned);
         outcome.ok().map(|()| all)
     };

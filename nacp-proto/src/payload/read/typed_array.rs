@@ -1,7 +1,8 @@
 //! JavaScript typed arrays (RFC 8746): byte strings whose tag gives the element type.
 
-use serde::de::{self, DeserializeSeed, IntoDeserializer};
+use serde::de::{self, DeserializeSeed, Visitor};
 
+use super::scalar::Scalar;
 use super::{PayloadReadError, Result};
 
 /// The numbers in a byte string. Without a tag of RFC 8746 they are its bytes.
@@ -39,6 +40,11 @@ impl<'a> TypedArray<'a> {
             left: bytes,
         })
     }
+
+    fn next(&mut self) -> Option<Scalar> {
+        let bytes = self.left.split_off(..self.element.size)?;
+        Some(self.element.read(bytes))
+    }
 }
 
 impl Element {
@@ -69,16 +75,16 @@ impl Element {
         }
     }
 
-    fn deserialize<'de, S: DeserializeSeed<'de>>(self, bytes: &[u8], seed: S) -> Result<S::Value> {
+    fn read(self, bytes: &[u8]) -> Scalar {
         let bits = self.bits(bytes);
         match self.kind {
-            Kind::Unsigned => seed.deserialize(bits.into_deserializer()),
+            Kind::Unsigned => Scalar::Unsigned(bits),
             Kind::Signed => {
                 let unused = 64 - 8 * self.size;
                 let value = (bits << unused).cast_signed() >> unused;
-                seed.deserialize(value.into_deserializer())
+                Scalar::Signed(value)
             }
-            Kind::Float => seed.deserialize(self.float(bits).into_deserializer()),
+            Kind::Float => Scalar::Float(self.float(bits)),
         }
     }
 
@@ -95,14 +101,27 @@ impl<'de> de::SeqAccess<'de> for TypedArray<'_> {
     type Error = PayloadReadError;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        let Some((element, left)) = self.left.split_at_checked(self.element.size) else {
-            return Ok(None);
-        };
-        self.left = left;
-        self.element.deserialize(element, seed).map(Some)
+        match self.next() {
+            Some(number) => seed.deserialize(number).map(Some),
+            None => Ok(None),
+        }
     }
 
     fn size_hint(&self) -> Option<usize> {
         Some(self.left.len() / self.element.size)
+    }
+}
+
+/// One deserializer for all kinds of element, so that the code for the requested type is compiled once.
+impl<'de> de::Deserializer<'de> for Scalar {
+    type Error = PayloadReadError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.visit(visitor)
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
     }
 }
