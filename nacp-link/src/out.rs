@@ -24,8 +24,8 @@ use crate::timers::{Alarm, Timer, Timers};
 use crate::wire_level::WireLevel;
 use crate::{Event, PeerId, Transmit};
 
-/// The size of the buffer that control messages share.
-const CONTROL_BUFFER: usize = 4096;
+/// The size of the buffer that control messages share. `BytesMut` renews a used buffer at its first size only from 1 KiB.
+const CONTROL_BUFFER: usize = 1024;
 
 #[derive(Debug)]
 pub(crate) struct Out {

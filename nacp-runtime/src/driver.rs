@@ -40,6 +40,7 @@ use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Instant;
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use nacp_bus::EventBus;
 use nacp_jobs::Endpoint;
 use nacp_link::Node;
@@ -216,6 +217,8 @@ impl Driver {
 
     /// Spawns a task that is cancelled when the node ends.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // Unboxed, it would be stored twice in the wrapper, which would be compiled for each task.
+        let task: BoxFuture<'static, ()> = Box::pin(task);
         self.spawn_tracked(self.ended.clone().run_until_cancelled_owned(task).map(drop));
     }
 

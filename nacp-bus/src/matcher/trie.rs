@@ -52,7 +52,7 @@ pub(super) struct List {
 
 impl Trie {
     pub(super) fn new() -> Self {
-        let mut nodes = Slab::new();
+        let mut nodes = Slab::with_capacity(2);
         let literals = nodes.insert(Node::new(NONE, "", 0));
         let wildcards = nodes.insert(Node::new(NONE, "", 0));
         Self {

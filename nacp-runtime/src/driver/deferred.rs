@@ -63,7 +63,9 @@ impl Deferred {
         }
         cold_path();
         let owner = Arc::clone(driver);
-        driver.scheduler.spawn(async move { self.finish(&owner) });
+        driver
+            .scheduler
+            .spawn_boxed(async move { self.finish(&owner) });
     }
 
     /// Writes what is queued, and reports to the node what the transports have accepted.

@@ -150,7 +150,11 @@ fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &A
         has_auth: attempt.auth.is_some(),
         has_http_headers: attempt.target.has_http_headers(),
         last_attempt: None,
-        _task: AbortOnDropHandle::new(driver.scheduler.spawn(driver.tasks.track_future(task))),
+        _task: AbortOnDropHandle::new(
+            driver
+                .scheduler
+                .spawn_boxed(driver.tasks.track_future(task)),
+        ),
     };
     state.dialler.keep_online(app.clone(), reconnector);
 }

@@ -147,9 +147,9 @@ pub(super) fn emit_response(
 }
 
 /// Emits notices in order until the node has ended, and then removes all listeners.
-pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Receiver<Notice>) {
+pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Receiver<Box<Notice>>) {
     while let Some(notice) = notices.recv().await {
-        match notice {
+        match *notice {
             Notice::Report(report) => drop(
                 driver
                     .bus

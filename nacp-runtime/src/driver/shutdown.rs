@@ -141,7 +141,8 @@ impl RuntimeGuard {
     /// Waits until the node, its tasks and its writes have ended. The drop that follows releases the stores.
     pub(super) async fn release_at_end(self) {
         self.0.tasks.wait().await;
-        let has_ended = self.0.within(HANDLER_TIMEOUT, self.0.idle()).await;
+        // Boxed, so that it takes no memory while the app runs.
+        let has_ended = Box::pin(self.0.within(HANDLER_TIMEOUT, self.0.idle())).await;
         if !has_ended {
             // A standby need not wait for a handler, but a worker's successor would run its job a second time.
             self.0.release_hub();

@@ -57,8 +57,16 @@ impl Scheduler {
     }
 
     /// For tasks off the call path. They share one instance of tokio's task code, which is slow to compile.
-    pub(crate) fn spawn_boxed(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn(Box::pin(task) as BoxFuture<'static, ()>);
+    pub(crate) fn spawn_boxed(
+        &self,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<()> {
+        self.spawn_dyn(Box::pin(task))
+    }
+
+    #[inline(never)]
+    fn spawn_dyn(&self, task: BoxFuture<'static, ()>) -> JoinHandle<()> {
+        self.spawn(task)
     }
 
     /// Spawns a task that user code may wake, so that [`hand_off`](Self::hand_off) notices when it does.

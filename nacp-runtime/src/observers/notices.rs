@@ -1,7 +1,5 @@
 //! Events that arise under the lock, and are emitted on the bus by a task.
 
-use std::collections::BTreeMap;
-
 use nacp_bus::EventBus;
 use nacp_link::{Answer, Interest, Report};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
@@ -11,7 +9,8 @@ use tokio::sync::mpsc;
 /// The queue of events for a task that emits them without holding a lock.
 #[derive(Debug)]
 pub(crate) struct Notices {
-    queue: Option<mpsc::Sender<Notice>>,
+    /// Boxed, because an empty channel already has room for 32.
+    queue: Option<mpsc::Sender<Box<Notice>>>,
     is_full: bool,
     bus_version: Option<u64>,
 }
@@ -43,7 +42,7 @@ pub(crate) struct Overflow {
 const MAX_NOTICES: usize = 1 << 16;
 
 impl Notices {
-    pub(crate) fn new() -> (Self, mpsc::Receiver<Notice>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<Box<Notice>>) {
         let (queue, receiver) = mpsc::channel(MAX_NOTICES);
         let notices = Self {
             queue: Some(queue),
@@ -68,7 +67,8 @@ impl Notices {
         let Some(queue) = &self.queue else {
             return;
         };
-        let was_full = std::mem::replace(&mut self.is_full, queue.try_send(notice).is_err());
+        let was_full =
+            std::mem::replace(&mut self.is_full, queue.try_send(Box::new(notice)).is_err());
         if self.is_full && !was_full {
             tracing::warn!("dropping reports because listeners are too slow");
         }
@@ -76,10 +76,17 @@ impl Notices {
 }
 
 pub(crate) fn signal_payload(signal: Signal) -> Payload {
+    #[derive(Serialize)]
+    struct Control<'a> {
+        kind: &'a str,
+    }
     if let Signal::Normal(payload) = signal {
         return payload;
     }
-    Payload::new(&BTreeMap::from([("kind", signal.kind())])).unwrap_or_default()
+    Payload::new(&Control {
+        kind: signal.kind(),
+    })
+    .unwrap_or_default()
 }
 
 pub(crate) fn response_payload(answer: &Answer) -> Payload {

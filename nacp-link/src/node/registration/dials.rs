@@ -17,24 +17,27 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// An app has at most one attempt, which all callers of `connect` share.
 #[derive(Debug, Default)]
 pub(crate) struct Dials {
-    by_id: SlotMap<DialId, Dial>,
+    /// Boxed, because the slots outlive the attempts.
+    by_id: SlotMap<DialId, Box<Dial>>,
     by_app: HashMap<AppId, DialId>,
 }
 
 impl Dials {
     pub(super) fn insert(&mut self, auth: Option<Payload>, deadline: Option<Instant>) -> DialId {
-        self.by_id.insert_with_key(|id| Dial {
-            id,
-            target: None,
-            auth,
-            naming: Naming::AsGiven,
-            waiters: Vec::new(),
-            followers: Vec::new(),
-            peer: None,
-            deadline,
-            retry_at: None,
-            refusals: 0,
-            alarm: Alarm::of(Timer::Dial(id)),
+        self.by_id.insert_with_key(|id| {
+            Box::new(Dial {
+                id,
+                target: None,
+                auth,
+                naming: Naming::AsGiven,
+                waiters: Vec::new(),
+                followers: Vec::new(),
+                peer: None,
+                deadline,
+                retry_at: None,
+                refusals: 0,
+                alarm: Alarm::of(Timer::Dial(id)),
+            })
         })
     }
 
@@ -124,7 +127,7 @@ impl Dials {
     }
 
     pub(super) fn get_mut(&mut self, id: DialId) -> Option<&mut Dial> {
-        self.by_id.get_mut(id)
+        Some(self.by_id.get_mut(id)?)
     }
 
     pub(crate) fn of(&self, app: &AppId) -> Option<DialId> {
