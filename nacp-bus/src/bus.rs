@@ -265,7 +265,11 @@ impl<P> EventBus<P> {
             hits.push((ListenerId(key), Arc::clone(listener)));
         });
         if streams > 0 && streams < hits.len() {
-            hits.sort_unstable_by_key(|(id, listener)| (listener.kind != Kind::Stream, *id));
+            let callbacks: Hits<P>;
+            (hits, callbacks) = hits
+                .into_iter()
+                .partition(|(_, it)| it.kind == Kind::Stream);
+            hits.extend(callbacks);
         }
         hits
     }

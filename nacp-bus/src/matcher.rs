@@ -142,9 +142,16 @@ impl<T> Matcher<T> {
     /// Removes all entries and returns their values in insertion order. Their keys are not reused.
     pub fn drain(&mut self) -> Vec<T> {
         self.trie = Trie::new();
-        let mut entries: Vec<_> = std::mem::take(&mut self.entries).into_iter().collect();
-        entries.sort_unstable_by_key(|(_, entry)| entry.sequence);
-        entries.into_iter().map(|(_, entry)| entry.value).collect()
+        let mut entries = std::mem::take(&mut self.entries);
+        let key = |(slot, entry): (usize, &Entry<T>)| Key {
+            sequence: entry.sequence,
+            slot,
+        };
+        let mut keys: Vec<_> = entries.iter().map(key).collect();
+        sort(&mut keys);
+        keys.iter()
+            .map(|key| entries.remove(key.slot).value)
+            .collect()
     }
 
     /// Returns the value of an entry, or `None` if it was removed.
@@ -182,9 +189,9 @@ impl<T> Matcher<T> {
 
     fn in_order(&self, leaves: &[NodeId]) -> impl Iterator<Item = Hit<'_, T>> {
         let hits = leaves.iter().flat_map(|&leaf| self.under(leaf));
-        let mut hits: SmallVec<[Hit<'_, T>; 16]> = hits.collect();
-        hits.sort_unstable_by_key(|&(key, _)| key);
-        hits.into_iter()
+        let mut keys: SmallVec<[Key; 16]> = hits.map(|(key, _)| key).collect();
+        sort(&mut keys);
+        keys.into_iter().map(|key| (key, &self.entries[key.slot]))
     }
 
     fn under(&self, node: NodeId) -> impl Iterator<Item = Hit<'_, T>> {
@@ -213,6 +220,11 @@ impl<T> Matcher<T> {
 }
 
 type Hit<'a, T> = (Key, &'a Entry<T>);
+
+/// Puts keys in insertion order. It is not generic, because a sort compiles to several kilobytes.
+fn sort(keys: &mut [Key]) {
+    keys.sort_unstable();
+}
 
 impl<T> Default for Matcher<T> {
     fn default() -> Self {

@@ -318,8 +318,10 @@ impl HubInputs for Hub {
         self.ledger.is_closed() && self.ledger.store().is_busy()
     }
 
-    fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
-        queries::list(io, &self.ledger, &self.placement, &self.callers, app)
+    fn list(&self, io: &Io, app: &AppId, jobs: &mut Vec<JobInfo>) {
+        let own = queries::list(io, &self.ledger, &self.placement, &self.callers, app);
+        jobs.extend(own);
+        jobs.sort_by_key(|job| std::cmp::Reverse(job.age_ms));
     }
 
     fn queues(&self, now: Instant) -> Vec<QueueInfo> {

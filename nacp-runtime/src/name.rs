@@ -35,11 +35,13 @@ impl ReservedId {
             own
         });
         fs::create_dir_all(&folder)?;
-        let mut known: Vec<_> = fs::read_dir(&folder)?.collect::<io::Result<_>>()?;
-        known.sort_by_key(fs::DirEntry::file_name);
+        let mut known = Vec::new();
+        for entry in fs::read_dir(&folder)? {
+            known.extend(entry?.file_name().into_string());
+        }
+        known.sort_unstable();
         let known = known
-            .iter()
-            .filter_map(|entry| entry.file_name().into_string().ok())
+            .into_iter()
             // File managers leave these in the folders that they show.
             .filter(|name| !name.starts_with('.') && name != "desktop.ini");
         for name in known.chain(std::iter::repeat_with(random)) {

@@ -7,6 +7,7 @@ use nacp_link::{Answer, Members, RunningId, Seen, Wish};
 use nacp_proto::{AppId, Decl};
 
 use crate::io::{Alarm, Io, Timer};
+use crate::sorted::SortedMap;
 use crate::wire::{MEMBERS, Page, PageEntry, encode};
 
 /// Entries in a page. A declaration has at most 64 KiB.
@@ -88,9 +89,11 @@ impl Feed {
 
     pub(crate) fn handle_due(&mut self, io: &mut Io) {
         io.set(&mut self.alarm, Timer::Feed, None);
-        let mut waiting: Vec<_> = self.waiting.drain().collect();
-        waiting.sort_by_key(|(_, (order, ..))| *order);
-        for (request, (_, from, read)) in waiting {
+        let mut waiting = SortedMap::new();
+        for (request, (order, from, read)) in self.waiting.drain() {
+            waiting.insert(order, (request, from, read));
+        }
+        for (request, from, read) in waiting.into_values() {
             self.handle_request(io, request, from, read);
         }
     }

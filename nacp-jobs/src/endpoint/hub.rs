@@ -167,8 +167,7 @@ impl Endpoint {
     pub(super) fn list(&self, app: &AppId) -> Vec<JobInfo> {
         let mut jobs = self.worker.list(&self.io, app);
         if let Some(hub) = &self.hub {
-            jobs.extend(hub.list(&self.io, app));
-            jobs.sort_by_key(|job| std::cmp::Reverse(job.age_ms));
+            hub.list(&self.io, app, &mut jobs);
         }
         jobs
     }

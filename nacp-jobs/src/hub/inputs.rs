@@ -1,6 +1,6 @@
 //! What an endpoint needs of its hub.
 
-use std::fmt::Debug;
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Event, Requested, Settlement};
@@ -17,7 +17,7 @@ use crate::status::JobInfo;
 use crate::wire::{Control, Locate};
 
 /// The endpoint holds its hub as this trait object, so a program that never starts one links none of its code.
-pub(crate) trait HubInputs: Debug + Send + Sync {
+pub(crate) trait HubInputs: Send + Sync {
     fn owns(&self, name: &str) -> bool;
 
     fn store_error(&self) -> Option<&str>;
@@ -25,8 +25,8 @@ pub(crate) trait HubInputs: Debug + Send + Sync {
     /// Returns whether a shutdown must wait for the store.
     fn is_finishing(&self) -> bool;
 
-    /// Responds to `NApp.jobs`.
-    fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo>;
+    /// Adds its jobs to a response to `NApp.jobs`, oldest first.
+    fn list(&self, io: &Io, app: &AppId, jobs: &mut Vec<JobInfo>);
 
     fn queues(&self, now: Instant) -> Vec<QueueInfo>;
 
@@ -90,4 +90,11 @@ pub(crate) trait HubInputs: Debug + Send + Sync {
 
     /// Does the work that the inputs since the last call have made possible.
     fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&SortedSet<AppId>>);
+}
+
+/// The machine's own `Debug` would be compiled and linked although nothing prints it.
+impl fmt::Debug for dyn HubInputs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Hub").finish_non_exhaustive()
+    }
 }

@@ -1,7 +1,6 @@
 //! The response timeouts of a link's calls.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::hint::cold_path;
 use std::time::Instant;
 
 use nacp_proto::MessageId;
@@ -26,9 +25,13 @@ impl Deadlines {
         if self.queue.len() < MAX_QUEUED && self.queue.back().is_none_or(|(last, _)| *last <= at) {
             self.queue.push_back((at, id));
         } else {
-            cold_path();
-            self.tree.insert((at, id));
+            self.insert_into_tree(at, id);
         }
+    }
+
+    #[cold]
+    fn insert_into_tree(&mut self, at: Instant, id: MessageId) {
+        self.tree.insert((at, id));
     }
 
     #[inline]
