@@ -50,7 +50,7 @@ impl Answer {
     /// `processor-rejected`, too, in the place of an answer that cannot get there: what was asked for has been done.
     pub(crate) fn lost(error: &str) -> Self {
         let kind = Some(ANSWER_LOST);
-        let payload = Payload::new(&Failure { error, kind }).unwrap_or_default();
+        let payload = Payload::binary(&Failure { error, kind }).unwrap_or_default();
         Self::not_ok("processor-rejected", payload)
     }
 
@@ -70,7 +70,7 @@ impl Answer {
             error: &'a str,
             is_unavailable: bool,
         }
-        let payload = Payload::new(&Unavailable {
+        let payload = Payload::binary(&Unavailable {
             error,
             is_unavailable: true,
         });
@@ -123,5 +123,5 @@ struct Failure<'a> {
 }
 
 fn error_payload(error: &str) -> Payload {
-    Payload::new(&Failure { error, kind: None }).unwrap_or_default()
+    Payload::binary(&Failure { error, kind: None }).unwrap_or_default()
 }

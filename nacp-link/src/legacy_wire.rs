@@ -71,7 +71,7 @@ pub(crate) fn is_legacy_register(message: Bytes) -> bool {
 /// Concatenates two CBOR maps of fewer than 24 entries in total. Decoding them instead could alter a credential.
 pub(crate) fn extend(map: &Payload, keys: &impl Serialize) -> Option<Payload> {
     const MAP: u8 = 0xa0;
-    let keys = Payload::new(keys).ok()?;
+    let keys = Payload::binary(keys).ok()?;
     let (head, entries) = map.as_cbor().split_first()?;
     let (added, more) = keys.as_cbor().split_first()?;
     let head = head.checked_add(added.checked_sub(MAP)?)?;

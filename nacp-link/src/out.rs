@@ -7,13 +7,14 @@ mod settlement;
 
 pub(crate) use messages::{NO_PLACE, is_aside, read};
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use nacp_proto::{AppId, Payload};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
+use serde::Serialize;
 
 use crate::arena::Arena;
 use crate::ids::LinkKey;
@@ -69,7 +70,11 @@ pub(crate) struct Out {
 
 impl Out {
     pub(crate) fn new(app: AppId, epoch: (Instant, f64), seed: [u8; 32]) -> Self {
-        let heartbeat = Payload::new(&HashMap::from([("from", app.as_str())]));
+        #[derive(Serialize)]
+        struct Heartbeat<'a> {
+            from: &'a AppId,
+        }
+        let heartbeat = Payload::binary(&Heartbeat { from: &app });
         Self {
             app,
             heartbeat: heartbeat.unwrap_or_default(),

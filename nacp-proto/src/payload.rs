@@ -155,11 +155,29 @@ impl Payload {
     /// string, an array or a map in both forms.
     #[inline]
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
+        Self::binary(value).or_else(|error| Self::with_readable_keys(value, error))
+    }
+
+    /// As [`new`](Self::new), without the second attempt in the readable form. It compiles to half as much code.
+    ///
+    /// ```
+    /// # use std::collections::BTreeMap;
+    /// # use nacp_proto::{Payload, PayloadError};
+    /// assert_eq!(Payload::binary(&("a", 1)), Payload::new(&("a", 1)));
+    /// let by_address = BTreeMap::from([(std::net::Ipv4Addr::LOCALHOST, 1)]);
+    /// assert_eq!(Payload::binary(&by_address), Err(PayloadError::MapKey { at: 1 }));
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// As `new`, and also if a map key is a byte string, an array or a map in the binary form.
+    #[inline]
+    pub fn binary<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let bytes = cast!(value, &Vec<u8>).map(Vec::as_slice);
         if let Ok(bytes) = bytes.or_else(|value| cast!(value, &[u8])) {
             return Ok(Self::byte_string(bytes.to_vec()));
         }
-        Self::serialized(value).or_else(|error| Self::with_readable_keys(value, error))
+        Self::serialized(value)
     }
 
     /// Encodes a value whose binary form failed with `error`, if its map keys were the reason.
@@ -334,6 +352,7 @@ impl Payload {
     /// # Errors
     ///
     /// [`PayloadReadError`] for invalid UTF-8 or an unassigned simple value.
+    #[inline(never)]
     pub fn to_value<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         // Values keep a key's every appearance, so the earlier ones go before.
         read::read(&rewrite::rewrite(self.as_cbor())?, Method::ToValue)
@@ -436,10 +455,20 @@ fn warn_of_numbers() {
     });
 }
 
+// These two are not generic, so that the code for `Value` is compiled once.
+fn value_of(payload: &Payload) -> Result<Value, PayloadReadError> {
+    payload.to_value()
+}
+
+fn payload_of(value: &Value) -> Result<Payload, PayloadError> {
+    // A value's keys are the same in both forms.
+    Payload::binary(value)
+}
+
 /// A nested payload serializes as the value that it contains.
 impl Serialize for Payload {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let value: Value = self.to_value().map_err(ser::Error::custom)?;
+        let value = value_of(self).map_err(ser::Error::custom)?;
         value.serialize(serializer)
     }
 }
@@ -447,7 +476,7 @@ impl Serialize for Payload {
 impl<'de> Deserialize<'de> for Payload {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
-        Self::new(&value).map_err(de::Error::custom)
+        payload_of(&value).map_err(de::Error::custom)
     }
 }
 

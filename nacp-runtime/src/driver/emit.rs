@@ -167,7 +167,7 @@ pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Rece
                 } = &overflow;
                 tracing::warn!(%app, %name, dropped, "stream-overflow");
                 driver.bus.emit_with("napp:internal:notify:warning", || {
-                    Payload::new(&overflow).unwrap_or_default().into()
+                    Payload::binary(&overflow).unwrap_or_default().into()
                 });
             }
         }

@@ -83,7 +83,7 @@ pub(crate) fn signal_payload(signal: Signal) -> Payload {
     if let Signal::Normal(payload) = signal {
         return payload;
     }
-    Payload::new(&Control {
+    Payload::binary(&Control {
         kind: signal.kind(),
     })
     .unwrap_or_default()
@@ -104,5 +104,5 @@ pub(crate) fn response_payload(answer: &Answer) -> Payload {
         is_ok: answer.result().is_some(),
         why_not_ok: answer.why(),
     };
-    Payload::new(&response).unwrap_or_default()
+    Payload::binary(&response).unwrap_or_default()
 }

@@ -37,7 +37,7 @@ const MAX_OPEN_PAGES: usize = 8;
 fn fit_deeper(mut record: JobRecord) -> JobRecord {
     record
         .progress
-        .take_if(|update| Payload::new(&[[[[&*update]]]]).is_err());
+        .take_if(|update| Payload::binary(&[[[[&*update]]]]).is_err());
     record
 }
 

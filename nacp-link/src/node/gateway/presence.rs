@@ -70,7 +70,7 @@ impl Node {
         let Some(watchers) = self.watchers.of(app).filter(|_| self.is_running()) else {
             return;
         };
-        let payload = Payload::new(&self.presence_of(app)).unwrap_or_default();
+        let payload = Payload::binary(&self.presence_of(app)).unwrap_or_default();
         for &id in watchers {
             if let Some(to) = self.watcher_at(id).cloned()
                 && let Some(peer) = self.peers.get_mut(id)
