@@ -7,6 +7,7 @@ mod shutdown;
 mod startup;
 mod streams;
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Node, Refused, RunningId, Token, Undelivered};
@@ -40,17 +41,16 @@ use startup::Startup;
 #[derive(Debug)]
 pub struct Endpoint {
     io: Io,
-    // The large machines are boxed, so that the fields of an ability call share few cache lines.
-    worker: Box<Worker>,
+    worker: Lazy<Worker>,
     hub: Option<Box<dyn HubInputs>>,
     caller: Box<Caller>,
     /// Created for the first call that names no worker.
     dispatcher: Option<Box<dyn DispatcherInputs>>,
-    streams: Box<Streams>,
+    streams: Lazy<Streams>,
     directory: Directory,
     announcer: Announcer,
     /// Set at a gateway.
-    feed: Option<Feed>,
+    feed: Option<Box<Feed>>,
     config: Config,
     startup: Startup,
     shutdown: Option<Shutdown>,
@@ -63,16 +63,24 @@ pub struct Endpoint {
     unsent: Option<Token>,
 }
 
+/// A machine that its first use creates. Inputs that every app has, and that a new machine would ignore, use [`LazyLock::get_mut`].
+type Lazy<T> = LazyLock<Box<T>, Box<dyn FnOnce() -> Box<T> + Send>>;
+
+fn lazy<T>(create: impl FnOnce() -> T + Send + 'static) -> Lazy<T> {
+    LazyLock::new(Box::new(|| Box::new(create())))
+}
+
 impl Endpoint {
     /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
         node.report_unsent();
+        let (limits, window) = (config.clone(), config.stream_window);
         Self {
-            feed: node.is_gateway().then(|| Feed::new(unix)),
+            feed: node.is_gateway().then(|| Box::new(Feed::new(unix))),
             io: Io::new(node, now),
-            worker: Box::new(Worker::new(config.clone(), now, unix)),
+            worker: lazy(move || Worker::new(limits, now, unix)),
             hub: None,
-            streams: Box::new(Streams::new(config.stream_window)),
+            streams: lazy(move || Streams::new(window)),
             caller: Box::default(),
             dispatcher: None,
             directory: Directory::new(now),
@@ -101,6 +109,12 @@ impl Endpoint {
     fn touch(&mut self, now: Instant) {
         self.io.now = self.io.now.max(now);
         self.is_dirty = true;
+    }
+
+    fn with_worker(&mut self, input: impl FnOnce(&mut Worker, &mut Io)) {
+        if let Some(worker) = LazyLock::get_mut(&mut self.worker) {
+            input(worker, &mut self.io);
+        }
     }
 
     fn with_dispatcher(&mut self, input: impl FnOnce(&mut dyn DispatcherInputs, &mut Parts<'_>)) {

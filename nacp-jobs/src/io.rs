@@ -141,11 +141,14 @@ pub(crate) struct Io {
 }
 
 impl Io {
+    // In line, so that this module needs no code to drop a node.
+    #[inline]
     pub(crate) fn new(node: Node, now: Instant) -> Self {
         Self {
             node,
             now,
-            effects: VecDeque::new(),
+            // An app without jobs has one at a time.
+            effects: VecDeque::with_capacity(1),
             timers: SortedSet::new(),
             purposes: HashMap::new(),
             loopback: None,

@@ -9,6 +9,7 @@ use super::Endpoint;
 use crate::effect::Effect;
 use crate::ids::CallId;
 use crate::io::{Io, Purpose, Timer, consumed};
+use crate::worker::Worker;
 
 /// A timer that is so late means that the process was suspended.
 const SUSPENDED: Duration = Duration::from_millis(500);
@@ -76,13 +77,13 @@ impl Endpoint {
         while let Some(timer) = self.io.pop_due() {
             self.fire(timer);
         }
-        self.worker.advance(&mut self.io);
+        self.with_worker(Worker::advance);
         let members = self.directory.take_changes(&mut self.io);
         if let Some(hub) = &mut self.hub {
             hub.advance(&mut self.io, &self.directory, members.as_ref());
         }
         if !self.hub.as_ref().is_some_and(|hub| hub.is_finishing()) {
-            self.worker.notify_idle(&mut self.io);
+            self.with_worker(Worker::notify_idle);
         }
         self.with_dispatcher(|it, parts| it.advance(parts, members));
         self.caller.advance(&mut self.io);
@@ -239,7 +240,7 @@ impl Endpoint {
     }
 
     fn handle_room(&mut self, app: &AppId) {
-        self.worker.handle_room(&mut self.io, app);
+        self.with_worker(|worker, io| worker.handle_room(io, app));
         self.with_hub(|hub, io| hub.handle_room(io, app));
     }
 
@@ -252,8 +253,7 @@ impl Endpoint {
     }
 
     fn handle_link(&mut self, change: &LinkChange) {
-        self.worker
-            .handle_link(&mut self.io, &change.app, change.state);
+        self.with_worker(|worker, io| worker.handle_link(io, &change.app, change.state));
         self.caller.handle_link(&mut self.io, &change.app);
         self.with_dispatcher(|it, _| it.handle_link(change));
         self.announcer.announce(&mut self.io, &change.app);

@@ -1,5 +1,6 @@
 //! The driver's operations on streams, and the routes between the streams and the job machines.
 
+use std::sync::LazyLock;
 use std::task::Poll;
 use std::time::Instant;
 
@@ -241,6 +242,9 @@ impl Endpoint {
                     .handle_settled(&self.io, app, *token, settlement);
                 self.io.take(*token);
             }
+            Event::Room(_) | Event::Link(_) if LazyLock::get(&self.streams).is_none() => {
+                return false;
+            }
             Event::Room(app) => self.streams.handle_room(app),
             Event::Link(change) => self.streams.handle_link(&mut self.io, change),
             _ => return false,
@@ -267,7 +271,9 @@ impl Endpoint {
                 .add_run(&self.io, start, streaming, start.opening.as_deref());
             self.has_stream_work = true;
         }
-        self.has_stream_work |= self.streams.observe(&mut self.io, effect).is_some();
+        if let Some(streams) = LazyLock::get_mut(&mut self.streams) {
+            self.has_stream_work |= streams.observe(&mut self.io, effect).is_some();
+        }
         true
     }
 

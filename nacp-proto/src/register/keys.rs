@@ -143,10 +143,15 @@ fn decl(map: Field<'_>) -> Option<Decl> {
         b"abilities" => abilities = value,
         _ => {}
     })?;
-    let entries = |list: Field<'_>| list.optional(|list| list.items(entry));
+    let entries = |list: Field<'_>| {
+        let mut entries = list.optional(|list| list.items(entry))?.unwrap_or_default();
+        // It lives as long as the link.
+        entries.shrink_to_fit();
+        Some(entries)
+    };
     Some(Decl {
-        events: entries(events)?.unwrap_or_default(),
-        abilities: entries(abilities)?.unwrap_or_default(),
+        events: entries(events)?,
+        abilities: entries(abilities)?,
     })
 }
 
