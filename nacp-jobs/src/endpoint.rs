@@ -1,6 +1,7 @@
 //! The node together with the job machines.
 
 mod hub;
+mod lazy;
 mod reserved;
 mod routing;
 mod shutdown;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 use nacp_link::{Answer, Node, Refused, RunningId, Token, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 
-use crate::caller::Caller;
+use crate::caller::CallerInputs;
 use crate::config::Config;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, DispatcherInputs, Parts};
@@ -27,6 +28,7 @@ use crate::stream::Streams;
 use crate::submission::{Placement, Submission};
 use crate::wire::Control;
 use crate::worker::{SharedSlots, Worker};
+use lazy::{Lazy, LazyCaller, lazy};
 use shutdown::Shutdown;
 use startup::Startup;
 
@@ -43,7 +45,7 @@ pub struct Endpoint {
     io: Io,
     worker: Lazy<Worker>,
     hub: Option<Box<dyn HubInputs>>,
-    caller: Box<Caller>,
+    caller: LazyCaller,
     /// Created for the first call that names no worker.
     dispatcher: Option<Box<dyn DispatcherInputs>>,
     streams: Lazy<Streams>,
@@ -63,13 +65,6 @@ pub struct Endpoint {
     unsent: Option<Token>,
 }
 
-/// A machine that its first use creates. Inputs that every app has, and that a new machine would ignore, use [`LazyLock::get_mut`].
-type Lazy<T> = LazyLock<Box<T>, Box<dyn FnOnce() -> Box<T> + Send>>;
-
-fn lazy<T>(create: impl FnOnce() -> T + Send + 'static) -> Lazy<T> {
-    LazyLock::new(Box::new(|| Box::new(create())))
-}
-
 impl Endpoint {
     /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
@@ -81,7 +76,7 @@ impl Endpoint {
             worker: lazy(move || Worker::new(limits, now, unix)),
             hub: None,
             streams: lazy(move || Streams::new(window)),
-            caller: Box::default(),
+            caller: LazyCaller::default(),
             dispatcher: None,
             directory: Directory::new(now),
             announcer: Announcer::default(),
@@ -117,11 +112,17 @@ impl Endpoint {
         }
     }
 
+    fn with_caller(&mut self, input: impl FnOnce(&mut dyn CallerInputs, &mut Io)) {
+        if let Some(caller) = self.caller.inputs() {
+            input(caller, &mut self.io);
+        }
+    }
+
     fn with_dispatcher(&mut self, input: impl FnOnce(&mut dyn DispatcherInputs, &mut Parts<'_>)) {
-        if let Some(dispatcher) = &mut self.dispatcher {
+        if let Some((dispatcher, caller)) = self.dispatcher.as_mut().zip(self.caller.existing()) {
             let mut parts = Parts {
                 io: &mut self.io,
-                caller: &mut self.caller,
+                caller,
                 directory: &self.directory,
             };
             input(dispatcher.as_mut(), &mut parts);
@@ -389,7 +390,7 @@ impl Endpoint {
         if submission.has_streams {
             return self.submit_streams(submission.clone());
         }
-        self.caller.submit(&mut self.io, submission)
+        self.caller.get().submit(&mut self.io, submission)
     }
 
     /// Queues a job or an ability call for any worker that declares it. The request's `to` is ignored.
@@ -411,7 +412,7 @@ impl Endpoint {
             .get_or_insert_with(|| Box::new(Dispatcher::new(self.config.clone())));
         let mut parts = Parts {
             io: &mut self.io,
-            caller: &mut self.caller,
+            caller: self.caller.get(),
             directory: &self.directory,
         };
         let call = dispatcher.submit(&mut parts, submission, placement);
@@ -419,10 +420,10 @@ impl Endpoint {
             self.streams.add_call(&self.io, call, &opening, None);
         }
         if self.has_terminated {
-            self.caller.handle_terminated(&mut self.io);
+            self.caller.get().handle_terminated(&mut self.io);
         } else if self.shutdown.is_some() {
             let refused = Outcome::Unanswered(Undelivered::Terminated);
-            self.caller.finish(&mut self.io, call, refused);
+            self.caller.get().finish(&mut self.io, call, refused);
         }
         call
     }
@@ -436,7 +437,7 @@ impl Endpoint {
     /// Returns `false`, and does not settle the token, if the call has finished.
     pub fn signal(&mut self, now: Instant, call: CallId, signal: Signal, token: Token) -> bool {
         self.touch(now);
-        self.caller.signal(&mut self.io, call, signal, token)
+        self.caller.get().signal(&mut self.io, call, signal, token)
     }
 
     /// Signals one request, as [`Node::signal`] does. It may be a request to this app's own hub.
@@ -461,7 +462,7 @@ impl Endpoint {
     /// Stops waiting for a signal, and withdraws it if it has not been transmitted. An abort stays in effect.
     pub fn cancel_signal(&mut self, now: Instant, call: CallId, token: Token) {
         self.touch(now);
-        self.caller.cancel_signal(&mut self.io, call, token);
+        self.caller.get().cancel_signal(&mut self.io, call, token);
     }
 
     /// Lets the handler that sent a part continue.
@@ -473,7 +474,7 @@ impl Endpoint {
 
     /// Reports that the user has read a call's outcome, so that [`release`](Self::release) need not log it.
     pub fn handle_outcome_read(&mut self, call: CallId) {
-        self.caller.handle_outcome_read(call);
+        self.caller.get().handle_outcome_read(call);
     }
 
     /// Stops reporting on a call, and lets its job run. If the job is refused or may be lost, that is logged as a warning.
@@ -486,7 +487,7 @@ impl Endpoint {
             self.has_stream_work = true;
             return self.streams.release(&mut self.io, call);
         }
-        self.caller.release(&mut self.io, call);
+        self.caller.get().release(&mut self.io, call);
     }
 
     /// Releases a call, and withdraws it if it has not been transmitted.
@@ -495,6 +496,6 @@ impl Endpoint {
         if self.streams.has(StreamOwner::Call(call)) {
             return self.release(now, call);
         }
-        self.caller.cancel(&mut self.io, call);
+        self.caller.get().cancel(&mut self.io, call);
     }
 }

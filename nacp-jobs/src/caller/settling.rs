@@ -25,7 +25,7 @@ enum Next {
 
 impl Caller {
     /// `was_sent` is `false` if the request is known never to have been transmitted.
-    pub(crate) fn handle_settled(
+    pub(super) fn settle(
         &mut self,
         io: &mut Io,
         id: CallId,
@@ -89,7 +89,7 @@ impl Caller {
         }
     }
 
-    pub(crate) fn handle_signal_settled(
+    pub(super) fn settle_signal(
         &mut self,
         io: &mut Io,
         (id, sequence, token): (CallId, u64, Option<Token>),

@@ -86,9 +86,10 @@ impl Endpoint {
             self.with_worker(Worker::notify_idle);
         }
         self.with_dispatcher(|it, parts| it.advance(parts, members));
-        self.caller.advance(&mut self.io);
+        self.with_caller(|it, io| it.advance(io));
         self.advance_shutdown();
-        self.is_dirty = self.caller.has_notes() || self.io.has_local_events();
+        self.is_dirty =
+            self.caller.existing().is_some_and(|it| it.has_notes()) || self.io.has_local_events();
         self.io.emit(Effect::Transmit);
     }
 
@@ -109,9 +110,9 @@ impl Endpoint {
                 }
             }
             Timer::Control(job) => self.worker.complete_controls(io, job),
-            Timer::Call(call) => self.caller.handle_call_due(io, call),
-            Timer::Probe(app) => self.caller.handle_probe_due(io, &app),
-            Timer::Watch(app) => self.caller.handle_watch_due(io, &app),
+            Timer::Call(call) => self.with_caller(|it, io| it.handle_call_due(io, call)),
+            Timer::Probe(app) => self.with_caller(|it, io| it.handle_probe_due(io, &app)),
+            Timer::Watch(app) => self.with_caller(|it, io| it.handle_watch_due(io, &app)),
             Timer::Members(gateway) => self.directory.handle_gateway_due(io, &gateway),
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),
@@ -166,8 +167,7 @@ impl Endpoint {
                 ..
             } => {
                 if let Some(call) = self.call_of(token) {
-                    self.caller
-                        .handle_progress(&mut self.io, call, payload, missed);
+                    self.with_caller(|it, io| it.handle_progress(io, call, payload, missed));
                 }
             }
             Event::Told {
@@ -179,11 +179,10 @@ impl Endpoint {
                 match (self.call_of(token), what) {
                     (Some(call), Tell::Part) => {
                         return self
-                            .caller
-                            .handle_part(&mut self.io, call, payload, running);
+                            .with_caller(|it, io| it.handle_part(io, call, payload, running));
                     }
                     (Some(call), Tell::State) => {
-                        self.caller.handle_status(&mut self.io, call, &payload)
+                        self.with_caller(|it, io| it.handle_status(io, call, &payload))
                     }
                     (None, _) => {}
                 }
@@ -221,7 +220,7 @@ impl Endpoint {
             }
             Event::Room(app) => {
                 self.handle_room(app);
-                self.caller.handle_room(app);
+                self.with_caller(|it, _| it.handle_room(app));
                 self.with_dispatcher(|it, _| it.handle_room(app));
             }
             Event::Link(change) => self.handle_link(change),
@@ -232,7 +231,7 @@ impl Endpoint {
             Event::Terminated => {
                 self.has_terminated = true;
                 self.worker.handle_terminated(&mut self.io);
-                self.caller.handle_terminated(&mut self.io);
+                self.with_caller(|it, io| it.handle_terminated(io));
             }
             _ => {}
         }
@@ -254,7 +253,7 @@ impl Endpoint {
 
     fn handle_link(&mut self, change: &LinkChange) {
         self.with_worker(|worker, io| worker.handle_link(io, &change.app, change.state));
-        self.caller.handle_link(&mut self.io, &change.app);
+        self.with_caller(|it, io| it.handle_link(io, &change.app));
         self.with_dispatcher(|it, _| it.handle_link(change));
         self.announcer.announce(&mut self.io, &change.app);
         self.startup.update(&mut self.io);
@@ -285,14 +284,18 @@ impl Endpoint {
             Some(Purpose::Hub(purpose)) => {
                 self.with_hub(|hub, io| hub.handle_settled(io, purpose, settlement, was_sent))
             }
-            Some(Purpose::Call(call)) => self.caller.handle_settled(io, call, settlement, was_sent),
+            Some(Purpose::Call(call)) => {
+                self.with_caller(|it, io| it.handle_settled(io, call, settlement, was_sent))
+            }
             Some(Purpose::Signal(call, sequence, token)) => {
-                self.caller.handle_signal_settled(
-                    io,
-                    (call, sequence, token),
-                    settlement.undelivered(),
-                    was_sent,
-                );
+                self.with_caller(|it, io| {
+                    it.handle_signal_settled(
+                        io,
+                        (call, sequence, token),
+                        settlement.undelivered(),
+                        was_sent,
+                    )
+                });
             }
             Some(Purpose::Members(gateway)) => {
                 self.directory.handle_page(io, &gateway, &settlement)

@@ -46,7 +46,11 @@ impl Endpoint {
     pub(super) fn advance_shutdown(&mut self) {
         let io = &mut self.io;
         let is_due = |shutdown: &mut Shutdown| {
-            shutdown.deadline <= io.now || !self.caller.has_unconfirmed(io)
+            shutdown.deadline <= io.now
+                || !self
+                    .caller
+                    .existing()
+                    .is_some_and(|it| it.has_unconfirmed(io))
         };
         if let Some(mut shutdown) = self.shutdown.take_if(is_due) {
             io.set(&mut shutdown.alarm, Timer::Shutdown, None);

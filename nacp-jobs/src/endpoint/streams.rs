@@ -10,7 +10,7 @@ use nacp_proto::{AppId, Payload};
 
 use super::Endpoint;
 use crate::argument::split;
-use crate::effect::{Effect, Outcome};
+use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Purpose;
@@ -172,7 +172,7 @@ impl Endpoint {
         }
         let worker = submission.request.to.clone();
         let opening = self.open_call(&mut submission, Some(&worker));
-        let call = self.caller.submit(&mut self.io, &submission)?;
+        let call = self.caller.get().submit(&mut self.io, &submission)?;
         self.streams
             .add_call(&self.io, call, &opening, Some(&worker));
         Ok(call)
@@ -186,7 +186,7 @@ impl Endpoint {
         let opening = self
             .streams
             .opening(&mut self.io, &submission.request.target, None);
-        let call = self.caller.refuse(
+        let call = self.caller.get().refuse(
             &mut self.io,
             submission.clone(),
             failure::no_stream_memory(),
@@ -288,18 +288,20 @@ impl Endpoint {
     }
 
     fn obey_streams(&mut self) {
-        let io = &mut self.io;
         while let Some(command) = self.streams.poll_command() {
+            let io = &mut self.io;
             self.is_dirty = true;
             match command {
-                Command::Abort(StreamOwner::Call(call)) => self.caller.abort_unawaited(io, call),
-                Command::Abort(StreamOwner::Run(run)) => self.worker.abort_run(io, run),
-                Command::Pin(call) => self.caller.pin(call),
-                Command::Fail(call, answer) => {
-                    self.caller.finish(io, call, Outcome::local_error(answer))
+                Command::Abort(StreamOwner::Call(call)) => {
+                    self.with_caller(|it, io| it.abort_unawaited(io, call))
                 }
+                Command::Abort(StreamOwner::Run(run)) => self.worker.abort_run(io, run),
+                Command::Pin(call) => self.with_caller(|it, _| it.commands().pin(call)),
+                Command::Fail(call, answer) => self.with_caller(|it, io| it.fail(io, call, answer)),
                 // Its streams have reported any failure.
-                Command::Release(call) => self.caller.handle_outcome_read(call),
+                Command::Release(call) => {
+                    self.with_caller(|it, _| it.commands().handle_outcome_read(call))
+                }
                 Command::PausePoint(run) => self.worker.pause_point(io, run),
                 Command::SendPart(run, part) => {
                     let token = io.token(Purpose::StreamPart(run));

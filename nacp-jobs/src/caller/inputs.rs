@@ -1,0 +1,242 @@
+//! The events and timers that an endpoint passes to its caller.
+
+use std::fmt;
+
+use nacp_link::Settlement;
+
+use super::*;
+
+/// Every endpoint routes these. As a trait object, the caller is linked only into the programs that submit jobs.
+pub(crate) trait CallerInputs: Send + Sync {
+    /// Returns the caller, for the commands of the application and the dispatcher.
+    fn commands(&mut self) -> &mut Caller;
+
+    /// Finishes a call with an error that has arisen in this app.
+    fn fail(&mut self, io: &mut Io, id: CallId, error: Answer);
+
+    /// Sends resubmissions and signals. The node's events must have been handled, so that no request is stale.
+    fn advance(&mut self, io: &mut Io);
+
+    fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId);
+
+    /// A caller that only waits sends nothing, so no ACK timeout would move it from a frozen hub to the standby.
+    fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId);
+
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId);
+
+    fn handle_room(&mut self, app: &AppId);
+
+    fn handle_link(&mut self, io: &mut Io, app: &AppId);
+
+    fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>);
+
+    fn handle_part(&mut self, io: &mut Io, id: CallId, payload: Payload, receipt: RunningId);
+
+    fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload);
+
+    fn abort_unawaited(&mut self, io: &mut Io, id: CallId);
+
+    fn handle_terminated(&mut self, io: &mut Io);
+
+    fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool);
+
+    fn handle_signal_settled(
+        &mut self,
+        io: &mut Io,
+        signal: (CallId, u64, Option<Token>),
+        failure: Option<Undelivered>,
+        was_sent: bool,
+    );
+}
+
+impl fmt::Debug for dyn CallerInputs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Caller").finish_non_exhaustive()
+    }
+}
+
+impl CallerInputs for Caller {
+    fn commands(&mut self) -> &mut Caller {
+        self
+    }
+
+    fn fail(&mut self, io: &mut Io, id: CallId, error: Answer) {
+        self.finish(io, id, Outcome::local_error(error));
+    }
+
+    fn advance(&mut self, io: &mut Io) {
+        while let Some(worker) = self.due.pop_first() {
+            self.send_ready(io, &worker);
+            self.due.remove(&worker);
+        }
+    }
+
+    fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId) {
+        let Some(route) = self.routes.get_mut(worker) else {
+            return;
+        };
+        io.set(&mut route.probe, Timer::Probe(worker.clone()), None);
+        self.due.insert(worker.clone());
+        if io.node.link_state(worker).is_none() {
+            // A link to an app behind a gateway opens with the first message. If this fails, the timer repeats.
+            io.probe(worker);
+        }
+    }
+
+    fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId) {
+        if let Some(route) = self.routes.get_mut(hub) {
+            let next = io.after(route.watch_interval);
+            io.set(&mut route.watch, Timer::Watch(hub.clone()), Some(next));
+            if io.is_online(hub) && !io.node.is_receiving(io.now, hub) {
+                io.probe(hub);
+            }
+        }
+    }
+
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId) {
+        let Some(call) = self.calls.get(&id) else {
+            return;
+        };
+        let deadlines = [call.deadline, call.away_deadline];
+        match deadlines.map(|deadline| deadline.is_some_and(|at| at <= io.now)) {
+            [true, _] => self.finish(io, id, Outcome::Unanswered(Undelivered::Timeout)),
+            [_, true] => self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone)),
+            _ => self.apply(io, id, Input::Resubmit),
+        }
+    }
+
+    fn handle_room(&mut self, app: &AppId) {
+        if self.routes.contains_key(app) {
+            self.due.insert(app.clone());
+        }
+    }
+
+    fn handle_link(&mut self, io: &mut Io, app: &AppId) {
+        for id in self
+            .routes
+            .get(app)
+            .into_iter()
+            .flat_map(|route| &route.calls)
+        {
+            if let Some(call) = self.calls.get_mut(id) {
+                call.refresh(io, *id);
+            }
+        }
+        self.handle_room(app);
+    }
+
+    fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            let follows_gap = call.progress_gap.as_mut().is_some_and(std::mem::take);
+            let missed = missed.filter(|_| !follows_gap);
+            call.emit(
+                io,
+                Effect::Progress {
+                    call: id,
+                    payload,
+                    missed,
+                },
+            );
+        }
+    }
+
+    fn handle_part(&mut self, io: &mut Io, id: CallId, payload: Payload, receipt: RunningId) {
+        let part = self
+            .calls
+            .get_mut(&id)
+            .filter(|call| call.is_followed())
+            .and_then(|call| {
+                Some(call.parts.take(payload))
+                    .filter(|part| !(part.is_repeat && call.submission.skips_repeats))
+            });
+        match part {
+            Some(part) => io.emit(Effect::Part {
+                call: id,
+                part,
+                receipt,
+            }),
+            None => io.respond(&receipt, Answer::ok(Payload::empty())),
+        }
+    }
+
+    fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload) {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        call.status = payload.decode().unwrap_or_else(|_| Status {
+            is_accepted: true,
+            ..Status::default()
+        });
+        call.note_created(io, id, call.status.is_created);
+        if let Some(interval) = call.status.probe_ms
+            && let Some(route) = self.routes.get_mut(call.worker())
+            && !route.watch.is_set()
+            && call.worker() != io.node.app_id()
+        {
+            route.watch_interval = Duration::from_millis(interval.get().into()).max(MIN_WATCH);
+            let (timer, at) = (
+                Timer::Watch(call.worker().clone()),
+                io.after(route.watch_interval),
+            );
+            io.set(&mut route.watch, timer, Some(at));
+        }
+        if let Some(next) = call.status.next_part {
+            call.parts.seek(next);
+        }
+        if call.status.is_read_only {
+            call.settle_abort(io, Err(Undelivered::Refused));
+            call.abort = None;
+        }
+        if !call.status.is_accepted {
+            return call.refresh(io, id);
+        }
+
+        if call.abort.is_none() {
+            call.left_behind = Box::default();
+        }
+        call.holder = Some(Box::new(Holder {
+            app: call.worker().clone(),
+            is_stored: call.status.is_stored,
+            instance: call.instance,
+            state: call.status.state(),
+        }));
+        if call.state == State::Accepted {
+            return call.refresh(io, id);
+        }
+        // Behind a gateway, the abort may have overtaken its request.
+        if call.abort.is_some() && !call.status.is_aborted {
+            call.signals.push(io, Signal::Abort, None);
+        }
+        self.note(id, Note::Accepted);
+        self.apply(io, id, Input::Accept);
+        self.end_if_redundant(io, id);
+    }
+
+    fn abort_unawaited(&mut self, io: &mut Io, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.abort.get_or_insert_default();
+            self.abort(io, id);
+        }
+    }
+
+    fn handle_terminated(&mut self, io: &mut Io) {
+        for id in self.calls.keys().copied().collect::<Vec<_>>() {
+            self.finish(io, id, Outcome::Unanswered(Undelivered::Terminated));
+        }
+        self.calls.clear();
+    }
+
+    fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool) {
+        self.settle(io, id, settlement, was_sent);
+    }
+
+    fn handle_signal_settled(
+        &mut self,
+        io: &mut Io,
+        signal: (CallId, u64, Option<Token>),
+        failure: Option<Undelivered>,
+        was_sent: bool,
+    ) {
+        self.settle_signal(io, signal, failure, was_sent);
+    }
+}
