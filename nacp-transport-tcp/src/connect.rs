@@ -1,4 +1,3 @@
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -119,7 +118,7 @@ pub async fn connect_to_any(
     let time_left = || options.connect_timeout.saturating_sub(began.elapsed());
     let mut waiting = addrs.iter().copied().enumerate();
     let mut running = FuturesUnordered::new();
-    let mut failed = BTreeMap::new();
+    let mut failed = Vec::from_iter(addrs.iter().map(|_| None));
     loop {
         if let Some((index, addr)) = waiting.next() {
             let attempt = connect_within(addr, options, time_left());
@@ -129,13 +128,13 @@ pub async fn connect_to_any(
         match timeout(delay, running.next()).await {
             Ok(Some((_, _, Ok(connection)))) => return Ok(connection),
             Ok(Some((index, addr, Err(error)))) => {
-                failed.insert(index, Attempt { addr, error });
+                failed[index] = Some(Attempt { addr, error });
             }
             Ok(None) => break,
             Err(_) => {}
         }
     }
-    let attempts = failed.into_values().collect();
+    let attempts = failed.into_iter().flatten().collect();
     Err(ConnectError::Unreachable { attempts })
 }
 

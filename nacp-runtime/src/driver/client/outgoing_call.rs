@@ -73,7 +73,7 @@ impl From<Outgoing> for OutgoingCall {
 impl Future for OutgoingCall {
     type Output = Result<Payload, RequestError>;
 
-    #[inline]
+    // Not in line: each crate that makes a call would compile the whole path to the socket.
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         loop {
