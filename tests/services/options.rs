@@ -123,7 +123,7 @@ async fn within_ends_the_items_of_a_job_and_the_status_of_a_call() {
 
 #[tokio::test(start_paused = true)]
 async fn a_nested_request_still_stops_when_it_is_dropped() {
-    let ways = ways!([request request_any run_any open open_any], |ctx: AbilityContext| {
+    let ways = ways!([request request_any open open_any], |ctx: AbilityContext| {
         .header("mode", "wait").within(ctx)
     });
     for (way, send) in ways {
@@ -131,6 +131,45 @@ async fn a_nested_request_still_stops_when_it_is_dropped() {
         let (ctx, _caller) = it.parent().await;
         timeout(ms(100), send(&it, &ctx)).await.unwrap_err();
         assert_eq!(it.log.take().await, ["Some(1s)", "stopped"], "{way}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_nested_job_that_is_dropped_runs_until_its_parent_is_abandoned() {
+    for (way, send) in ways!(jobs, |ctx: AbilityContext| { .header("mode", "wait").within(ctx) }) {
+        let it = Fixture::new().await;
+        let (ctx, caller) = it.parent().await;
+        timeout(ms(100), send(&it, &ctx)).await.unwrap_err();
+        assert_eq!(it.log.take().await, ["Some(1s)"], "{way}");
+        caller.abort();
+        assert_eq!(it.log.take().await, ["stopped"], "{way}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_nested_job_is_aborted_when_its_worker_returns_after_max_away() {
+    let ways =
+        ways!(jobs, |ctx: AbilityContext| { .header("mode", "wait").within(ctx).max_away(ms(0)) });
+    for (way, send) in ways {
+        let it = Fixture::new().await;
+        let (ctx, _caller) = it.parent().await;
+        let (result, ()) = tokio::join!(send(&it, &ctx), sleep(ms(100)).map(|()| it.network.cut()));
+        assert_eq!(
+            result,
+            Err(RequestError::Gone(Undelivered::PeerGone)),
+            "{way}"
+        );
+        // The parent's deadline is later.
+        sleep(ms(700)).await;
+        assert_eq!(it.log.take().await, ["Some(1s)", "stopped"], "{way}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_to_a_named_app_may_be_idempotent() {
+    let it = Fixture::new().await;
+    for (way, send) in ways!([call job], { .idempotent() }) {
+        assert_eq!(send(&it, &()).await, Ok(()), "{way}");
     }
 }
 
@@ -266,7 +305,6 @@ async fn an_option_that_would_have_no_effect_is_refused() {
     let named = [
         &ways!([call job upload download], { .among("server") })[..],
         &ways!([call job upload download], { .fail_fast() }),
-        &ways!([call job], { .idempotent() }),
         &ways!([job], { .any_free_slot() }),
     ];
     let calls = [
@@ -283,6 +321,14 @@ async fn an_option_that_would_have_no_effect_is_refused() {
         (
             calls.concat(),
             "refused: only a job can have retries, parts or an offline timeout",
+        ),
+        (
+            [
+                ways!([run_any job_any], { .key("k").max_away(ms(1)) }),
+                ways!([run_any job_any], { .idempotent().max_away(ms(1)) }),
+            ]
+            .concat(),
+            "refused: a job that fails over cannot have an offline timeout: use `timeout`",
         ),
     ] {
         for (way, send) in ways {

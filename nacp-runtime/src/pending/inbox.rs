@@ -38,6 +38,8 @@ pub struct CallStatus {
     /// Whether the call has started its job, if a worker has said so.
     pub is_created: Option<bool>,
     pub(crate) outcome: Option<Outcome>,
+    /// Whether it has ended without a response. Unlike `outcome`, no reader takes this.
+    pub(crate) is_unanswered: bool,
 }
 
 #[derive(Debug)]
@@ -65,6 +67,7 @@ impl Inbox {
                 is_accepted: false,
                 is_created: None,
                 outcome: None,
+                is_unanswered: false,
             }),
         }
     }
@@ -113,6 +116,7 @@ impl Inbox {
         let mut status = self.status.lock();
         status.is_accepted |=
             matches!(&outcome, Outcome::Response { outcome, .. } if outcome.is_ok());
+        status.is_unanswered = matches!(outcome, Outcome::Unanswered(_));
         (status.state, status.outcome) = (JobState::Ended, Some(outcome));
         [self.items.end(()), self.parts.end(())]
     }

@@ -66,7 +66,7 @@ async fn observe(
 }
 
 pub(super) struct Fixture {
-    network: MemoryTransport,
+    pub(super) network: MemoryTransport,
     pub(super) log: Log,
     pub(super) app: NApp,
     pub(super) server: NApp,

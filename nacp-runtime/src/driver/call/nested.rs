@@ -22,6 +22,7 @@ pub(crate) struct Nesting {
     parent: Option<Invocation>,
     deadline: Option<Instant>,
     is_job: bool,
+    has_max_away: bool,
 }
 
 impl Nesting {
@@ -32,6 +33,7 @@ impl Nesting {
             parent,
             deadline: limit.and_then(|limit| now().checked_add(limit)),
             is_job: submission.request.kind == RequestKind::Event,
+            has_max_away: submission.max_away.is_some(),
         }
     }
 
@@ -56,14 +58,14 @@ impl Nesting {
         Arc::new(call)
     }
 
-    /// Waits for the result. Cancelling withdraws the request, or aborts it if it is supervised.
+    /// Waits for the result. Cancelling withdraws the request, except that a nested job stays with its parent.
     pub(crate) async fn result(self, mut call: Call) -> Result<Payload, RequestError> {
-        call.parent = self.parent.as_ref().map(Parent::new);
-        if self.parent.is_none() || !self.is_job || call.key.is_some() {
-            return call.into_result().await;
+        if self.parent.is_some() && self.is_job {
+            let job = self.adopt(call);
+            return job.result_of(job.outcome().await);
         }
-        let job = AbortOnDrop(self.supervise(call));
-        job.0.result_of(job.0.outcome().await)
+        call.parent = self.parent.as_ref().map(Parent::new);
+        call.into_result().await
     }
 
     /// Stops the work with the parent, unless it is a keyed job, which may have other callers. This needs a task, since the work
@@ -83,11 +85,12 @@ impl Nesting {
             () = parent.abandoned() => {}
             _ = call.wait_for(|_| false) => {}
         }
-        // A timeout ends only the call, and would leave the job running beyond its parent's reach.
+        // A timeout ends only the call, and would leave the job running beyond its parent's reach. So does `max_away`.
         let has_expired = self.deadline.is_some_and(|deadline| deadline <= now());
+        let has_left = self.has_max_away && call.inbox.status.lock().is_unanswered;
         if !self.is_job {
             cancel(&call, reason(parent));
-        } else if has_expired || is_abandoned(parent) {
+        } else if has_expired || has_left || is_abandoned(parent) {
             abort(&call).await;
         }
     }
@@ -119,14 +122,6 @@ impl Parent {
 impl fmt::Debug for Parent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Parent").finish_non_exhaustive()
-    }
-}
-
-struct AbortOnDrop(Arc<Call>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort_unawaited();
     }
 }
 

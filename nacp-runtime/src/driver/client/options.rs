@@ -82,17 +82,17 @@ macro_rules! request_options {
     };
     (@idempotent $field:ident) => {
         /// Declares that running twice is harmless, so that a load-balanced request fails over after the app's `failover_delay`, up
-        /// to its `max_attempts`.
-        ///
-        /// A request to a named app is refused with this option.
+        /// to its `max_attempts`. A request to a named app never fails over.
         pub const fn idempotent(mut self) -> Self {
             self.$field.outgoing.placement.is_idempotent = true;
             self
         }
     };
     (@max_away $field:ident) => {
-        /// Sets an offline timeout: the job fails with `Gone` if its worker is continuously unreachable for `limit`, unless it fails
-        /// over first. By default a keyed job waits indefinitely. One without a key never waits longer than the reconnect grace period.
+        /// Sets an offline timeout: the job fails with `Gone` if its worker is continuously unreachable for `limit`.
+        /// By default a keyed job waits indefinitely. One without a key never waits longer than the reconnect grace period.
+        ///
+        /// A load-balanced job that is keyed or idempotent fails over instead, and is refused with this option.
         #[doc(alias = "offline_timeout")]
         pub const fn max_away(mut self, limit: ::std::time::Duration) -> Self {
             self.$field.max_away = Some(limit);

@@ -34,7 +34,7 @@ pub struct Outgoing {
     pub headers: Vec<(String, String)>,
     /// The handler whose deadline and cancellation it inherits.
     pub parent: Option<Invocation>,
-    /// How a worker is chosen. A request to a named app is refused unless this is the default.
+    /// How a worker is chosen. A request to a named app is refused if this asks for a choice.
     pub placement: Placement,
 }
 
@@ -121,7 +121,9 @@ impl Outgoing {
         self.error.get_or_insert_with(|| Box::new(error));
     }
 
-    /// Moves the request to another route. It keeps the headers of the old one, which win over those of the new one.
+    /// Moves the request to another route. An [`addressed`](Self::addressed) one keeps its app.
+    ///
+    /// It keeps the headers of the old one, which win over those of the new one.
     pub fn reroute(&mut self, route: &Arc<Route>) {
         if !Arc::ptr_eq(&self.route, route) {
             let own = self.content.headers.take();
@@ -210,9 +212,13 @@ impl Outgoing {
 
     #[cold]
     fn check_placement(&self) -> Result<(), RequestError> {
+        // `idempotent` only grants a permission, so it is harmless where nothing fails over.
+        let mut placement = self.placement;
+        placement.is_idempotent = false;
         match (self.among.as_deref(), self.route.balancer) {
             (Some(Err(error)), _) => Err((*error).into()),
             (_, Some(_)) => Ok(()),
+            (None, None) if placement == Placement::default() => Ok(()),
             (_, None) => Err(unsupported(
                 "this request names its app, so it cannot have load-balancing options: use an `any` client",
             )),

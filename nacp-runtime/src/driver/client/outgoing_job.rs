@@ -61,7 +61,7 @@ impl OutgoingJob {
     }
 
     /// As [`dispatch`](Self::dispatch), and waits for the result. Cancelling withdraws the request unless it has been transmitted,
-    /// and aborts a job that has a parent and no key.
+    /// or is a job with a parent.
     pub async fn dispatch_and_wait(self) -> Result<Payload, RequestError> {
         let (call, nesting) = cooperate_on_error(self.queue()).await?;
         call.discard_items();
@@ -121,6 +121,12 @@ impl OutgoingJob {
         if needs_job && self.kind != RequestKind::Event {
             return Err(unsupported(
                 "only a job can have retries, parts or an offline timeout",
+            ));
+        }
+        let may_fail_over = self.key.is_some() || self.outgoing.placement.is_idempotent;
+        if self.max_away.is_some() && may_fail_over && self.outgoing.route.balancer.is_some() {
+            return Err(unsupported(
+                "a job that fails over cannot have an offline timeout: use `timeout`",
             ));
         }
         Ok(())
