@@ -445,8 +445,8 @@ impl Builder {
     /// # Cancel safety
     ///
     /// Dropping the future has no side effects.
-    pub async fn start(self) -> Result<NApp, StartError> {
-        self.start_boxed().await
+    pub fn start(self) -> impl Future<Output = Result<NApp, StartError>> + Send {
+        self.start_boxed()
     }
 
     // The body of an async function is compiled by each crate that awaits it, unless it is behind a trait object.

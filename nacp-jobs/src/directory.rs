@@ -52,10 +52,23 @@ struct Gateway {
     alarm: Alarm,
 }
 
+/// What has happened to an app or a gateway.
+pub(crate) enum Input<'a> {
+    /// Its link or its declaration has changed.
+    Link,
+    /// The request for its members has settled.
+    Page(&'a Settlement),
+    /// Its timer has fired.
+    Due,
+}
+
+type Update = fn(&mut Directory, &mut Io, &AppId, Input<'_>);
+
 /// The reachable apps. It is empty until [`Endpoint::track_members`](crate::Endpoint::track_members) is called.
 #[derive(Debug)]
 pub struct Directory {
-    is_tracking: bool,
+    /// Set by [`track`](Self::track), so that only a program that tracks members links the code for it.
+    update: Option<Update>,
     direct: SortedMap<AppId, Arc<Decl>>,
     gateways: SortedMap<AppId, Gateway>,
     log: Members,
@@ -68,7 +81,7 @@ pub struct Directory {
 impl Directory {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
-            is_tracking: false,
+            update: None,
             direct: SortedMap::new(),
             gateways: SortedMap::new(),
             log: Members::default(),
@@ -160,7 +173,7 @@ impl Directory {
     }
 
     pub(crate) fn track(&mut self, io: &mut Io) {
-        if !std::mem::replace(&mut self.is_tracking, true) {
+        if self.update.replace(Self::update).is_none() {
             let online = io
                 .node
                 .online()
@@ -173,13 +186,23 @@ impl Directory {
         self.find_gateways(io);
     }
 
-    /// Handles a change of an app's link or declaration.
-    pub(crate) fn handle_link(&mut self, io: &mut Io, app: &AppId) {
-        if !self.is_tracking {
+    pub(crate) fn handle(&mut self, io: &mut Io, app: &AppId, input: Input<'_>) {
+        match self.update {
+            Some(update) => update(self, io, app, input),
             // Without the tables, any change may have been a reconnect.
-            self.reconnected_at = io.now;
-            return;
+            None => self.reconnected_at = io.now,
         }
+    }
+
+    fn update(&mut self, io: &mut Io, app: &AppId, input: Input<'_>) {
+        match input {
+            Input::Link => self.handle_link(io, app),
+            Input::Page(settlement) => self.handle_page(io, app, settlement),
+            Input::Due => self.handle_gateway_due(io, app),
+        }
+    }
+
+    fn handle_link(&mut self, io: &mut Io, app: &AppId) {
         if let Some(info) = io.node.here(app) {
             if self.direct.is_empty() {
                 self.note_reconnect(io.now);
@@ -269,7 +292,7 @@ impl Directory {
         }
     }
 
-    pub(crate) fn handle_gateway_due(&mut self, io: &mut Io, name: &AppId) {
+    fn handle_gateway_due(&mut self, io: &mut Io, name: &AppId) {
         self.complete(io, name, None);
         self.request_page(io, name);
     }
@@ -282,7 +305,7 @@ impl Directory {
         }
     }
 
-    pub(crate) fn handle_page(&mut self, io: &mut Io, name: &AppId, settlement: &Settlement) {
+    fn handle_page(&mut self, io: &mut Io, name: &AppId, settlement: &Settlement) {
         let Some(gateway) = self.gateways.get_mut(name) else {
             return;
         };

@@ -6,6 +6,7 @@ use nacp_link::{Answer, Event, LinkChange, Requested, Settlement, Tell, Token};
 use nacp_proto::{AppId, Payload, RequestKind};
 
 use super::Endpoint;
+use crate::directory;
 use crate::effect::Effect;
 use crate::ids::CallId;
 use crate::io::{Io, Purpose, Timer, consumed};
@@ -113,7 +114,7 @@ impl Endpoint {
             Timer::Call(call) => self.with_caller(|it, io| it.handle_call_due(io, call)),
             Timer::Probe(app) => self.with_caller(|it, io| it.handle_probe_due(io, &app)),
             Timer::Watch(app) => self.with_caller(|it, io| it.handle_watch_due(io, &app)),
-            Timer::Members(gateway) => self.directory.handle_gateway_due(io, &gateway),
+            Timer::Members(gateway) => self.directory.handle(io, &gateway, directory::Input::Due),
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),
             Timer::StreamStop(owner) => self.streams(self.io.now).handle_stop_due(owner),
@@ -261,7 +262,8 @@ impl Endpoint {
     }
 
     pub(super) fn handle_member(&mut self, app: &AppId) {
-        self.directory.handle_link(&mut self.io, app);
+        self.directory
+            .handle(&mut self.io, app, directory::Input::Link);
         if let Some(feed) = &mut self.feed {
             feed.handle_change(&mut self.io, app);
         }
@@ -298,7 +300,8 @@ impl Endpoint {
                 });
             }
             Some(Purpose::Members(gateway)) => {
-                self.directory.handle_page(io, &gateway, &settlement)
+                self.directory
+                    .handle(io, &gateway, directory::Input::Page(&settlement))
             }
             Some(Purpose::Declare(app)) => self.announcer.handle_settled(io, &app, &settlement),
             Some(Purpose::Supersede(app, key)) => self.with_dispatcher(|it, parts| {

@@ -61,7 +61,6 @@ impl Keyed {
         check_key(&key)?;
         let target = request.target.clone().unwrap_or_default();
         let unmarked = (request.id.clone(), 0);
-        let mut options = JobOptions::default();
         let (name, mode, submission, argument) = match target.as_str() {
             wire::JOIN => (
                 request.payload.decode().unwrap_or_default(),
@@ -78,12 +77,6 @@ impl Keyed {
                     Some(argument),
                 )
             }
-            wire::SUBMIT => {
-                let (submit, argument, _): (Submit, _, _) = argument::split(&request.payload)?;
-                options = submit.options;
-                let submission = submit.id.map_or(unmarked, |id| (id, submit.retry));
-                (submit.name, submit.mode, submission, Some(argument))
-            }
             _ => (target, None, unmarked, Some(request.payload.clone())),
         };
         Ok(Self {
@@ -92,7 +85,26 @@ impl Keyed {
             submission,
             digest: argument.as_ref().map(Digest::of),
             argument: argument.unwrap_or_default(),
-            options,
+            options: JobOptions::default(),
+        })
+    }
+
+    /// Also parses `NApp.submit`, which only a hub serves.
+    pub(crate) fn parse_at_hub(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
+        if request.target.as_deref() != Some(wire::SUBMIT) {
+            return Self::parse(io, request, key);
+        }
+        check_key(&key)?;
+        let (submit, argument, _): (Submit, _, _) = argument::split(&request.payload)?;
+        Ok(Self {
+            key: access::scoped(io, &request.from, submit.name, key),
+            mode: submit.mode,
+            submission: submit
+                .id
+                .map_or_else(|| (request.id.clone(), 0), |id| (id, submit.retry)),
+            digest: Some(Digest::of(&argument)),
+            argument,
+            options: submit.options,
         })
     }
 

@@ -69,7 +69,7 @@ fn attach(
 ) -> Result<(), Unserved> {
     let (from, options) = (&request.from, request.options.as_deref());
     let has_key = options.is_some_and(|options| options.key.is_some());
-    let keyed = Keyed::parse(io, request, key_of(request))?;
+    let keyed = Keyed::parse_at_hub(io, request, key_of(request))?;
     let origin = Origin {
         from,
         id: &request.id,
