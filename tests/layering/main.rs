@@ -6,7 +6,7 @@ mod commands;
 mod cycles;
 mod driver;
 mod front_page;
-mod hub;
+mod parts;
 mod scheduling;
 mod source;
 
@@ -135,7 +135,12 @@ fn only_the_dispatcher_of_the_cli_imports_a_command() {
 
 #[test]
 fn no_part_of_the_hub_reaches_the_whole() {
-    assert_none(&["nacp-jobs"], hub::find);
+    assert_none(&["nacp-jobs"], parts::of_hub);
+}
+
+#[test]
+fn no_part_of_the_worker_reaches_the_whole() {
+    assert_none(&["nacp-jobs"], parts::of_worker);
 }
 
 #[test]
