@@ -1,7 +1,7 @@
 //! A hub's jobs in memory and in the store, with the limits and the clock under which they are kept.
 //!
 //! Others get only shared references to the catalog and the store. Each operation that changes a record also saves it, except for
-//! those in [`unsaved`].
+//! those in [`unsaved`]. Other parts own the cursors of schedules and the paces of rates, and hand them over to be saved.
 
 mod batches;
 mod deleting;
@@ -201,7 +201,7 @@ impl Ledger {
     }
 
     /// Refuses a request that needs records which the failing store cannot give.
-    pub(super) fn refuse_unread(&mut self, io: &mut Io, operator: Operator) {
+    pub(super) fn refuse_unread(&self, io: &mut Io, operator: Operator) {
         if let Err(unavailable) = self.check_store() {
             operator.respond(io, unavailable);
         }

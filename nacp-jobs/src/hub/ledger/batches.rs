@@ -16,7 +16,6 @@ use crate::record::Verdict;
 
 /// The most batches that one job is in, and the most while other jobs depend on them.
 const MAX_BATCHES: usize = 16;
-
 const MAX_NEEDED_BATCHES: usize = 64;
 
 impl Ledger {

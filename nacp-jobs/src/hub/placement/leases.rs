@@ -19,7 +19,6 @@ use crate::wire::{self, Held, Lease, Leased};
 
 /// The slots of a worker that declares no limit, and the most of any worker.
 const DEFAULT_SLOTS: u64 = 256;
-
 const MAX_SLOTS: u64 = 4096;
 
 /// For so many milliseconds, other traffic stands in for a response to `NApp.lease`. A stuck worker may still send ACKs.

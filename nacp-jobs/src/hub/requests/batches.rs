@@ -27,7 +27,6 @@ use crate::wire::{Add, Added, AddedKey, MAX_ADDED};
 
 /// A page of results ends at so many jobs or bytes.
 const PAGE_JOBS: usize = 256;
-
 const PAGE_BYTES: u64 = 4 << 20;
 
 /// The pages that one app may be waiting for.

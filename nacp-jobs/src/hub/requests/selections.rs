@@ -216,7 +216,6 @@ fn select_job(
     ledger: &mut Ledger,
     placement: &mut Placement,
     callers: &mut Callers,
-
     id: JobId,
     (app, select, query): (&AppId, &Select, &JobQuery),
     step: &mut Selected,
