@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
-use nacp_proto::{AppId, AppIdError, Form, Payload, PayloadError, ReassemblyLimits};
+use nacp_proto::{AppId, AppIdError, Entry, Form, Payload, PayloadError, ReassemblyLimits};
 use nacp_runtime::{Driver, Hub, Incoming, Middleware, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
@@ -143,6 +143,8 @@ pub struct Builder {
     jobs: nacp_jobs::Config,
     storage: Option<Store<Arc<dyn JobStorage>>>,
     hub: Option<Store<Hub>>,
+    hub_jobs: Vec<Entry>,
+    schedule_check: Result<(), ScheduleError>,
     names: Option<PathBuf>,
     pub(crate) seed: Option<[u8; 32]>,
     /// Runs once the app exists, before it accepts connections.
@@ -185,6 +187,8 @@ impl Builder {
             jobs: nacp_jobs::Config::default(),
             storage: None,
             hub: None,
+            hub_jobs: Vec::new(),
+            schedule_check: Ok(()),
             names: None,
             seed: None,
             on_start: None,
@@ -457,12 +461,11 @@ impl Builder {
 
     async fn start_node(self) -> Result<NApp, StartError> {
         cooperate().await;
-        let hub = self.hub.as_ref().map(|hub| &hub.inner);
-        let hub_jobs: Vec<_> = hub.into_iter().flat_map(Hub::entries).collect();
+        let hub_jobs = self.hub_jobs;
         let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
         decl.events.extend_from_slice(&hub_jobs);
         let config = self.config?;
-        hub.map_or(Ok(()), Hub::check)?;
+        self.schedule_check?;
         // A generated id may differ at each start, so a hub's store belongs to the prefix.
         let owner = config.app_id().clone();
         let (config, name) = match config.app_id() {

@@ -35,7 +35,9 @@ impl Builder {
     /// callers' new requests wait for the next hub. After an unregister they fail until the caller has reconnected.
     #[doc(alias("queue", "broker"))]
     pub fn hub(mut self, storage: impl HubStorage, config: HubConfig) -> Self {
-        self.hub = Some(Store::of_hub(nacp_runtime::Hub::new(storage, config)));
+        let hub = nacp_runtime::Hub::new(storage, config);
+        (self.hub_jobs, self.schedule_check) = (hub.entries().collect(), hub.check());
+        self.hub = Some(Store::of_hub(hub));
         self
     }
 

@@ -62,15 +62,14 @@ impl Registration {
         if self.streaming.is_some() {
             inner = Arc::new(Timed::new(Delivering(inner)));
         }
-        let mut handler: SharedHandler<Driver> = if middleware.is_empty() {
-            inner
-        } else {
-            Arc::new(Timed::new(Arc::new(Chain {
+        let mut handler: SharedHandler<Driver> = match middleware.first() {
+            None => inner,
+            Some(&Middleware { handler_of, .. }) => handler_of(Chain {
                 middleware,
                 handler: inner,
                 has_streams: self.streaming.is_some(),
                 skips_abandoned: self.skips_abandoned,
-            })))
+            }),
         };
         if self.skips_abandoned {
             handler = Arc::new(SkipAbandoned(handler));

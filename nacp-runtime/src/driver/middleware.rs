@@ -11,15 +11,21 @@ use nacp_jobs::Failure;
 use nacp_link::Answer;
 use nacp_proto::{AppId, Headers, Payload};
 
-use super::handler::{Handler, Wrappable, panicked, skipped};
+use super::Driver;
+use super::handler::{Handler, Timed, Wrappable, panicked, skipped};
 use super::invocation::Invocation;
 use crate::HandlerError;
+use crate::executor::SharedHandler;
 
 type Handled = Result<Payload, HandlerError>;
 
 /// A function that runs in place of a handler, and may [proceed](Incoming::proceed) to it.
 #[derive(Clone)]
-pub struct Middleware(Arc<dyn Fn(Incoming) -> BoxFuture<'static, Handled> + Send + Sync>);
+pub struct Middleware {
+    function: Arc<dyn Fn(Incoming) -> BoxFuture<'static, Handled> + Send + Sync>,
+    /// Makes a chain a handler. As a pointer, it keeps that code out of programs without middleware.
+    pub(super) handler_of: fn(Chain) -> SharedHandler<Driver>,
+}
 
 impl Middleware {
     /// Erases the type of an async function.
@@ -27,7 +33,10 @@ impl Middleware {
     where
         Fut: Future<Output = Result<Payload, HandlerError>> + Send + 'static,
     {
-        Self(Arc::new(move |request| Box::pin(function(request))))
+        Self {
+            function: Arc::new(move |request| Box::pin(function(request))),
+            handler_of: Chain::into_handler,
+        }
     }
 }
 
@@ -101,7 +110,7 @@ impl Incoming {
     /// Dropping the future cancels the handler at its current `await`.
     pub async fn proceed(mut self) -> Result<Payload, HandlerError> {
         let chain = Arc::clone(&self.chain);
-        if let Some(Middleware(next)) = chain.middleware.get(self.depth) {
+        if let Some(Middleware { function: next, .. }) = chain.middleware.get(self.depth) {
             self.depth += 1;
             return next(self).await;
         }
@@ -137,6 +146,10 @@ pub(super) struct Chain {
 }
 
 impl Chain {
+    fn into_handler(self) -> SharedHandler<Driver> {
+        Arc::new(Timed::new(Arc::new(self)))
+    }
+
     async fn handle(&self, invocation: Invocation, argument: Payload) -> Answer {
         // Middleware may have queued the request.
         if self.skips_abandoned && invocation.run.is_abandoned() {
