@@ -27,7 +27,8 @@ use crate::{Job, NApp, RequestError};
 /// # Cancel safety
 ///
 /// Dropping the future withdraws the request unless it has been transmitted. An ability's handler then
-/// [learns of it](crate::AbilityContext::given_up). A job that is [`within`](Self::within) a handler and has no key is aborted.
+/// [learns of it](crate::AbilityContext::given_up). A job that is [`within`](Self::within) a handler is not withdrawn: it runs until
+/// that handler is abandoned, or to its end if it has a key.
 #[must_use = "requests do nothing unless awaited"]
 pub struct AnyRequest<R, J = Job> {
     pub(crate) job: OutgoingJob,

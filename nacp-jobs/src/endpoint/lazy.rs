@@ -4,7 +4,8 @@ use std::sync::LazyLock;
 
 use crate::caller::{Caller, CallerInputs};
 
-/// A machine that its first use creates. Inputs that every app has, and that a new machine would ignore, use [`LazyLock::get_mut`].
+/// A machine that its first use creates. Connecting and calling avoid that with [`LazyLock::get_mut`], since a new machine would
+/// ignore their events.
 pub(super) type Lazy<T> = LazyLock<Box<T>, Box<dyn FnOnce() -> Box<T> + Send>>;
 
 pub(super) fn lazy<T>(create: impl FnOnce() -> T + Send + 'static) -> Lazy<T> {

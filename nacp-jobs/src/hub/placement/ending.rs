@@ -39,7 +39,7 @@ impl Placement {
         true
     }
 
-    /// Has a job's worker told which attempts to stop. Returns `false` if it cannot stop one.
+    /// Schedules a lease request that lists the attempts which a job's worker must stop. Returns `false` if it cannot stop one.
     pub(in crate::hub) fn request_stop(&mut self, id: JobId) -> bool {
         let Some((_, worker)) = self.attempts.with_worker(id) else {
             return false;

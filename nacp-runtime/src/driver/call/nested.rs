@@ -58,7 +58,7 @@ impl Nesting {
         Arc::new(call)
     }
 
-    /// Waits for the result. Cancelling withdraws the request, except that a nested job stays with its parent.
+    /// Waits for the result. Cancelling withdraws the request, except for a nested job, which continues as a service's does.
     pub(crate) async fn result(self, mut call: Call) -> Result<Payload, RequestError> {
         if self.parent.is_some() && self.is_job {
             let job = self.adopt(call);
