@@ -11,6 +11,12 @@ pub(crate) trait CallerInputs: Send + Sync {
     /// Returns the caller, for the commands of the application and the dispatcher.
     fn commands(&mut self) -> &mut Caller;
 
+    /// Returns whether a shutdown must wait for a worker to confirm a released job.
+    fn delays_shutdown(&self, io: &Io) -> bool;
+
+    /// Reports that a call's streams have ended. They have reported any failure.
+    fn handle_streams_ended(&mut self, id: CallId);
+
     /// Finishes a call with an error that has arisen in this app.
     fn fail(&mut self, io: &mut Io, id: CallId, error: Answer);
 
@@ -58,6 +64,14 @@ impl fmt::Debug for dyn CallerInputs {
 impl CallerInputs for Caller {
     fn commands(&mut self) -> &mut Caller {
         self
+    }
+
+    fn delays_shutdown(&self, io: &Io) -> bool {
+        self.has_unconfirmed(io)
+    }
+
+    fn handle_streams_ended(&mut self, id: CallId) {
+        self.handle_outcome_read(id);
     }
 
     fn fail(&mut self, io: &mut Io, id: CallId, error: Answer) {

@@ -124,7 +124,7 @@ impl Caller {
     }
 
     /// Returns whether a worker has yet to accept or refuse a keyed job that has been released.
-    pub(crate) fn has_unconfirmed(&self, io: &Io) -> bool {
+    pub(super) fn has_unconfirmed(&self, io: &Io) -> bool {
         // The newest calls are the last to be confirmed.
         self.calls.values().rev().any(|call| {
             let is_foreign = || io.is_online(call.worker()) && io.wire(call.worker()) == 0;

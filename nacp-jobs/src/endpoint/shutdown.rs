@@ -49,8 +49,8 @@ impl Endpoint {
             shutdown.deadline <= io.now
                 || !self
                     .caller
-                    .existing()
-                    .is_some_and(|it| it.has_unconfirmed(io))
+                    .inputs()
+                    .is_some_and(|it| it.delays_shutdown(io))
         };
         if let Some(mut shutdown) = self.shutdown.take_if(is_due) {
             io.set(&mut shutdown.alarm, Timer::Shutdown, None);

@@ -298,10 +298,7 @@ impl Endpoint {
                 Command::Abort(StreamOwner::Run(run)) => self.worker.abort_run(io, run),
                 Command::Pin(call) => self.with_caller(|it, _| it.commands().pin(call)),
                 Command::Fail(call, answer) => self.with_caller(|it, io| it.fail(io, call, answer)),
-                // Its streams have reported any failure.
-                Command::Release(call) => {
-                    self.with_caller(|it, _| it.commands().handle_outcome_read(call))
-                }
+                Command::Release(call) => self.with_caller(|it, _| it.handle_streams_ended(call)),
                 Command::PausePoint(run) => self.worker.pause_point(io, run),
                 Command::SendPart(run, part) => {
                     let token = io.token(Purpose::StreamPart(run));
