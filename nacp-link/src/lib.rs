@@ -145,6 +145,7 @@ pub use members::{Members, MembersPage, Seen};
 pub use nacp_proto::Source;
 pub use nacp_queue::Load;
 pub use node::{Node, Origin};
+pub use peer::TRANSFER_PAUSE;
 pub use report::{Interest, MessageReport, Reason, Report, Subject};
 pub use request::{OPEN_STREAMS, Request};
 pub use rights::{JobAccess, JobAction, Rights, Wish};

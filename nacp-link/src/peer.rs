@@ -22,6 +22,7 @@ use crate::timers::{Alarm, Timer};
 use crate::{AuthorizeId, Source, Transmit};
 use acks::Acks;
 pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
+pub use transfers::TRANSFER_PAUSE;
 use transfers::Transfers;
 pub(crate) use transfers::{LATELY, RECEIPT, is_within};
 

@@ -59,6 +59,11 @@ impl Node {
         link.session().info().filter(|_| is_here)
     }
 
+    /// Returns the app that an attempt is dialling, once its name is known.
+    pub fn dial_target(&self, dial: DialId) -> Option<&AppId> {
+        self.dials.target(dial)
+    }
+
     /// Returns this node's native gateways that are online.
     pub fn gateways(&self) -> impl Iterator<Item = &AppId> {
         let keys = self.gateways.all().iter();

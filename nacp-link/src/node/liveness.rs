@@ -11,7 +11,7 @@ impl Node {
         let Some(known) = known.filter(|_| !self.config.legacy.ignores_progress) else {
             return;
         };
-        let is_receipt_due = known.progressed(self.out.now());
+        let is_receipt_due = known.progressed(&mut self.out);
         if let Stage::Bound(key) = *known.stage()
             && let Some(link) = self.links.get_mut(key)
         {
@@ -104,6 +104,37 @@ impl Node {
             && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
         {
             link.probe(peer, &mut self.out);
+        }
+    }
+
+    /// Sends an app its next heartbeat now, so that a silent link goes offline after [`Config::ack_timeout`].
+    ///
+    /// Nothing is sent if the link is not online, a heartbeat is unanswered, or heartbeats are disabled.
+    pub fn check_link(&mut self, now: Instant, app: &AppId) {
+        self.out.set_now(now);
+        if let Some(key) = self.links.key(app) {
+            self.beat_early(key);
+        }
+    }
+
+    /// Reports a change of network. Each connection must then answer a heartbeat within [`Config::takeover_probe`].
+    /// If that is zero, this acts as [`check_link`](Self::check_link).
+    pub fn handle_network_changed(&mut self, now: Instant) {
+        self.out.set_now(now);
+        let connected = self
+            .links
+            .keys()
+            .filter(|key| self.links.own_peer(*key).is_some());
+        for key in connected.collect::<Vec<_>>() {
+            self.challenge(key);
+            self.beat_early(key);
+        }
+    }
+
+    pub(super) fn beat_early(&mut self, key: LinkKey) {
+        let link = self.links.get(key);
+        if link.is_some_and(|link| link.liveness().is_between_heartbeats()) {
+            self.beat(key, None);
         }
     }
 

@@ -40,6 +40,11 @@ impl Node {
             return;
         };
         if !peer.is_due(&mut self.out) {
+            if peer.poll_pause(&mut self.out)
+                && let Stage::Bound(link) = *peer.stage()
+            {
+                self.beat_early(link);
+            }
             return;
         }
         if let Stage::Unregistered { link, .. } = peer.stage() {

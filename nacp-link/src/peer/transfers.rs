@@ -13,6 +13,11 @@ pub(crate) const LATELY: Duration = Duration::from_secs(1);
 /// A message that is incomplete for this long is a slow transfer. Also the least time between two receipts.
 const SLOW: Duration = Duration::from_millis(500);
 
+/// A transfer that has not advanced for this long has its link checked.
+///
+/// With the default ACK timeout and a gateway's takeover probe, a silent connection is then noticed within 15 s.
+pub const TRANSFER_PAUSE: Duration = Duration::from_millis(2500);
+
 /// Behind so many unaccepted control messages, a receipt would come too late.
 const MAX_CONTROL_AHEAD: u64 = 256;
 
@@ -21,6 +26,8 @@ const MAX_CONTROL_AHEAD: u64 = 256;
 pub(super) struct Transfers {
     /// When bytes of one last arrived.
     progress: Option<Instant>,
+    /// When the link is checked, unless more arrives.
+    pause: Option<Instant>,
     /// When the first bytes of the present one did.
     since: Option<Instant>,
     /// When a slow transfer was last seen to advance, in either direction.
@@ -50,8 +57,10 @@ fn renew(last: &mut Option<Instant>, now: Instant) -> bool {
 
 impl Peer {
     /// More bytes of an incomplete message have arrived. Returns `true` if a receipt is due.
-    pub(crate) fn progressed(&mut self, now: Instant) -> bool {
-        let transfers = self.transfers.get_or_insert_default();
+    pub(crate) fn progressed(&mut self, out: &mut Out) -> bool {
+        let (transfers, now) = (self.transfers.get_or_insert_default(), out.now());
+        transfers.pause = out.after(TRANSFER_PAUSE);
+        out.timers.set(&mut self.alarm, transfers.pause);
         transfers.progress = Some(now);
         transfers.since.get_or_insert(now);
         if is_within(transfers.since, SLOW, now) {
@@ -71,10 +80,21 @@ impl Peer {
     pub(crate) fn completed(&mut self, lane: impl FnOnce() -> Lane) {
         if let Some(transfers) = &mut self.transfers
             && transfers.since.is_some()
-            && lane() == Lane::Bulk
         {
-            transfers.since = None;
+            transfers.pause = None;
+            if lane() == Lane::Bulk {
+                transfers.since = None;
+            }
         }
+    }
+
+    /// Follows the peer's alarm. Returns `true`, once, if an incomplete message has stopped growing.
+    pub(crate) fn poll_pause(&mut self, out: &mut Out) -> bool {
+        self.transfers.as_mut().is_some_and(|transfers| {
+            let has_paused = transfers.pause.take_if(|at| *at <= out.now()).is_some();
+            out.timers.set(&mut self.alarm, transfers.pause);
+            has_paused
+        })
     }
 
     /// Returns whether an incomplete message keeps arriving.

@@ -138,6 +138,11 @@ impl Liveness {
         self.heartbeat.pending.as_ref()?.deadline
     }
 
+    /// Returns whether heartbeats are running, and the last one has been answered.
+    pub(crate) const fn is_between_heartbeats(&self) -> bool {
+        self.heartbeat.next.is_some() && self.heartbeat.pending.is_none()
+    }
+
     pub(crate) fn is_challenging(&self) -> bool {
         let pending = self.heartbeat.pending.as_ref();
         pending.is_some_and(|pending| pending.is_challenge)
