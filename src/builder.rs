@@ -11,12 +11,13 @@ use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
 use nacp_proto::{AppId, AppIdError, Entry, Form, Payload, PayloadError, ReassemblyLimits};
-use nacp_runtime::{Driver, Hub, Incoming, Middleware, cooperate, now, wall_clock};
+use nacp_runtime::{Driver, Hub, Incoming, Middleware, Supplier, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
 use thiserror::Error;
 
 use crate::closures::Raw;
+use crate::connect::auth_supplier;
 use crate::handlers::{entry, handlers_of};
 use crate::{
     AbilityContext, AbilityHandler, DuplicateHandler, Fabric, HandlerError, Handlers, IntoAbility,
@@ -137,6 +138,7 @@ pub struct Builder {
     admits_everybody: bool,
     reconnect: Reconnect,
     auth: Option<Payload>,
+    auth_with: Option<Supplier<Payload>>,
     exposes_auth: bool,
     form: Form,
     stream_capacity: usize,
@@ -181,6 +183,7 @@ impl Builder {
             admits_everybody: false,
             reconnect: Reconnect::default(),
             auth: None,
+            auth_with: None,
             exposes_auth: false,
             form: Form::Binary,
             stream_capacity: 1024,
@@ -330,9 +333,30 @@ impl Builder {
     /// Sets the credential that this app presents when it connects.
     pub fn auth(mut self, credential: &(impl Serialize + ?Sized)) -> Self {
         match Payload::new(credential) {
-            Ok(credential) => self.auth = Some(credential),
+            Ok(credential) => (self.auth, self.auth_with) = (Some(credential), None),
             Err(error) => self = self.fail(StartError::Auth(error)),
         }
+        self
+    }
+
+    /// Replaces [`auth`](Self::auth) with a function that is called before each connection attempt, including reconnects.
+    ///
+    /// Attempts follow each other quickly during an outage, so the function should cache a token that is costly to get. If it
+    /// fails, panics or takes 10 s, the attempt fails with [`ConnectError::Credential`](crate::ConnectError::Credential), which
+    /// is retried like an unreachable peer. It is not called for a target without an app id.
+    ///
+    /// ```
+    /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
+    /// let builder = nacp::NApp::builder("agent").auth_with(fetch_token);
+    /// ```
+    #[doc(alias("token", "refresh"))]
+    pub fn auth_with<F, T, E>(mut self, credential: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Serialize,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        self.auth_with = Some(auth_supplier(credential));
         self
     }
 }
@@ -520,6 +544,7 @@ impl Builder {
         options.hub = self.hub.map(|hub| hub.inner);
         options.reconnect = self.reconnect;
         options.auth = self.auth;
+        options.auth_with = self.auth_with;
         options.exposes_auth = self.exposes_auth;
         options.form = self.form;
         options.stream_capacity = self.stream_capacity;

@@ -3,7 +3,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use nacp_proto::{AppId, Payload};
-use nacp_runtime::{Dial, Driver, cooperate_on_error};
+use nacp_runtime::{Dial, Driver, Supplier, cooperate_on_error};
+use serde::Serialize;
 
 use crate::{ConnectError, ConnectStage, Reconnect, Stages, Target, TargetError};
 
@@ -18,7 +19,7 @@ use crate::{ConnectError, ConnectStage, Reconnect, Stages, Target, TargetError};
 ///
 /// Dropping the future does not stop an attempt in progress. If it succeeds, the link is
 /// maintained.
-#[must_use = "connection attempts do nothing unless awaited"]
+#[must_use = "connection attempts do nothing without `.await` or `forever`"]
 pub struct Connect {
     driver: Arc<Driver>,
     pub(crate) target: Result<Target, TargetError>,
@@ -37,14 +38,25 @@ impl Connect {
     /// Overrides the builder's credential. A credential is never sent to a target without an app
     /// id, not even on reconnect.
     pub fn auth(mut self, auth: Payload) -> Self {
-        self.dial.auth = Some(auth);
+        (self.dial.auth, self.dial.auth_with) = (Some(auth), None);
+        self
+    }
+
+    /// Overrides the builder's credential with a function: see [`Builder::auth_with`](crate::Builder::auth_with).
+    pub fn auth_with<F, T, E>(mut self, credential: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Serialize,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        self.dial.auth_with = Some(auth_supplier(credential));
         self
     }
 
     /// Sends HTTP headers with each WebSocket handshake, including those of reconnects. Other transports ignore them.
     ///
     /// They count as credentials: over `ws://` beyond loopback the attempt fails with [`ConnectError::Exposed`], unless
-    /// [`expose_auth`](crate::Builder::expose_auth) is set. To replace an expired token, connect again while the link is offline.
+    /// [`expose_auth`](crate::Builder::expose_auth) is set. For a token that expires, use [`http_headers_with`](Self::http_headers_with).
     ///
     /// ```
     /// # async fn example(app: nacp::NApp, token: &str) -> Result<(), Box<dyn std::error::Error>> {
@@ -56,6 +68,26 @@ impl Connect {
     #[cfg(feature = "ws")]
     pub fn http_headers(mut self, headers: crate::RequestHeaders) -> Self {
         self.target = self.target.map(|target| target.http_headers(headers));
+        self.dial.http_headers_with = None;
+        self
+    }
+
+    /// Replaces [`http_headers`](Self::http_headers) with a function that is called before each attempt, including reconnects.
+    ///
+    /// Its failures are handled as those of [`Builder::auth_with`](crate::Builder::auth_with).
+    #[cfg(feature = "ws")]
+    pub fn http_headers_with<F, E>(
+        mut self,
+        headers: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<crate::RequestHeaders, E>> + Send + 'static,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        self.dial.http_headers_with = Some(Supplier::new(move |target: Target| {
+            let headers = headers();
+            async move { Ok(target.http_headers(headers.await.map_err(E::into)?)) }
+        }));
         self
     }
 
@@ -89,6 +121,45 @@ impl Connect {
         self.dial.keeps_trying = true;
         self
     }
+
+    /// Dials in the background, and redials until [`disconnect`](crate::NApp::disconnect) or termination. Returns at once.
+    ///
+    /// An unreachable peer is retried with the delays of [`Reconnect`], even if that is `OFF`. After a
+    /// [refusal](ConnectError::is_refusal), the delay for that address grows from 1 s to 15 minutes. An address for which a proxy
+    /// has refused the password is not tried again. Each distinct error is logged once per outage, and
+    /// [`NApp::connect_error`](crate::NApp::connect_error) returns the last.
+    ///
+    /// Another `forever` for the same app replaces this one and dials at once, so call it when you have a new credential. A plain
+    /// connect does not end it. A target without an app id keeps the first name that its peer gives, and `disconnect` finds it only
+    /// from then on.
+    ///
+    /// ```
+    /// # fn example(app: nacp::NApp) -> Result<(), nacp::ConnectError> {
+    /// app.connect("control@10.0.0.1:7420").forever()?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails only if the target or one of its addresses is invalid, or this app has terminated.
+    pub fn forever(self) -> Result<(), ConnectError> {
+        self.driver.connect_forever(self.target?, self.dial)
+    }
+}
+
+pub(crate) fn auth_supplier<F, T, E>(
+    credential: impl Fn() -> F + Send + Sync + 'static,
+) -> Supplier<Payload>
+where
+    F: Future<Output = Result<T, E>> + Send + 'static,
+    T: Serialize,
+    E: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    Supplier::new(move |_| {
+        let credential = credential();
+        async move { Ok(Payload::new(&credential.await.map_err(E::into)?)?) }
+    })
 }
 
 impl IntoFuture for Connect {

@@ -12,4 +12,4 @@ pub use nacp_net::{
 pub use nacp_net::{HeaderError, Proxy, ProxyError, RequestHeaders};
 #[cfg(feature = "tls")]
 pub use nacp_net::{Tls, TlsError};
-pub use nacp_runtime::{Arrivals, Fabric, Reconnect};
+pub use nacp_runtime::{Arrivals, CredentialError, Fabric, Reconnect};

@@ -11,9 +11,9 @@ use nacp_runtime::{Driver, Outgoing, Route, cooperate_on_error, now};
 use serde::Serialize;
 
 use crate::{
-    Channel, Connect, EmitError, Events, IntoAppId, JobRequest, LinkWatch, ListenError,
-    NotifyError, RawRequest, Request, RequestError, SendError, SubscribeError, Subscription,
-    Target, TargetError, Value,
+    Channel, Connect, ConnectError, EmitError, Events, IntoAppId, JobRequest, LinkWatch,
+    ListenError, NotifyError, RawRequest, Request, RequestError, SendError, SubscribeError,
+    Subscription, Target, TargetError, Value,
 };
 
 /// A handle to a running app, which can act as both client and server.
@@ -139,7 +139,7 @@ impl NApp {
     ///
     /// # Errors
     ///
-    /// Once awaited: [`ConnectError`](crate::ConnectError), with the stage that failed. An existing
+    /// Once awaited: [`ConnectError`], with the stage that failed. An existing
     /// link is unchanged.
     pub fn connect<T>(&self, target: T) -> Connect
     where
@@ -148,6 +148,23 @@ impl NApp {
     {
         let target = target.try_into().map_err(Into::into);
         Connect::new(Arc::clone(self.driver()), target)
+    }
+
+    /// Returns why [`forever`](Connect::forever) has not connected to `app`, or else to a target that may be `app` or its gateway.
+    ///
+    /// This is the last attempt's error, or the [refusal](ConnectError::is_refusal) at another of the target's addresses. It is
+    /// `None` while the app is online, until an attempt has failed, and for an invalid id.
+    #[doc(alias("refusal", "last_error"))]
+    pub fn connect_error(&self, app: impl IntoAppId) -> Option<Arc<ConnectError>> {
+        self.driver().connect_error(&app.into_app_id().ok()?)
+    }
+
+    /// Reports that the device has changed its network or has woken up.
+    ///
+    /// A connection that does not answer a heartbeat within 2 s (`takeover_probe`) is closed. Every connect and reconnect that is
+    /// waiting for its next attempt makes it now, also after a refusal.
+    pub fn network_changed(&self) {
+        self.driver().network_changed();
     }
 
     /// Adopts a connection that was accepted elsewhere, for example by an HTTP server. The policy

@@ -70,6 +70,26 @@ impl TransportError {
         }
     }
 
+    /// Returns whether either side has rejected the other's certificate, the server has responded with HTTP 401 or 403, or the
+    /// error [is permanent](Self::is_permanent).
+    pub fn is_refusal(&self) -> bool {
+        #[cfg(feature = "tls")]
+        if self
+            .tls()
+            .is_some_and(|error| !matches!(error, TlsError::NotTls))
+        {
+            return true;
+        }
+        #[cfg(feature = "ws")]
+        if let Self::Io(error) = self
+            && let Some(nacp_transport_ws::UpgradeError::Refused { status }) =
+                error.get_ref().and_then(|inner| inner.downcast_ref())
+        {
+            return matches!(status.as_u16(), 401 | 403);
+        }
+        self.is_permanent()
+    }
+
     /// Returns whether an HTTP proxy has refused the credentials that it was sent. Repeating them can lock the account.
     pub fn is_refused_password(&self) -> bool {
         #[cfg(feature = "ws")]

@@ -145,6 +145,20 @@ impl Transport for Sockets {
         }
     }
 
+    fn check_address(&self, address: &str) -> Result<(), TransportError> {
+        let scheme = address.parse::<SocketUrl>()?.scheme();
+        let support = [
+            (Scheme::Unix, cfg!(unix)),
+            (Scheme::Tls, cfg!(feature = "tls")),
+            (Scheme::Ws, cfg!(feature = "ws")),
+            (Scheme::Wss, cfg!(all(feature = "tls", feature = "ws"))),
+        ];
+        if support.contains(&(scheme, false)) {
+            return Err(unavailable(scheme));
+        }
+        Ok(())
+    }
+
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
         consume_budget().await;
         let url = SocketUrl::to_listen_on(address)?;

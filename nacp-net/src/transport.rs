@@ -22,6 +22,15 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// Fails if the address is invalid or the connection cannot be established.
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError>;
 
+    /// Checks an address without dialling it. The default implementation accepts any.
+    ///
+    /// # Errors
+    ///
+    /// Fails if [`dial`](Self::dial) could never succeed with it.
+    fn check_address(&self, _address: &str) -> Result<(), TransportError> {
+        Ok(())
+    }
+
     /// Listens on an address.
     ///
     /// # Errors

@@ -18,7 +18,11 @@ impl ConnectError {
             Self::Transport(TransportError::Connect(error)) => error.is_timeout(),
             Self::Transport(TransportError::Io(error)) => error.kind() == ErrorKind::TimedOut,
             Self::Register(error) => *error == DialError::ResponseTimeout,
-            Self::Target(_) | Self::Transport(_) | Self::Exposed | Self::Fault { .. } => false,
+            Self::Target(_)
+            | Self::Transport(_)
+            | Self::Exposed
+            | Self::Fault { .. }
+            | Self::Credential(_) => false,
         }
     }
 

@@ -35,6 +35,24 @@ pub enum ConnectError {
     /// Registration was refused or got no response.
     #[error("cannot register: {0}{why}", why = explained(.0))]
     Register(DialError),
+    /// The function of `auth_with` or `http_headers_with` gave no credential, so nothing was dialled.
+    #[error(transparent)]
+    Credential(CredentialError),
+}
+
+/// Why a function did not supply a credential.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum CredentialError {
+    /// It returned this error, or a value that cannot be encoded. The message omits it, because it may quote a secret.
+    #[error("the credential function failed")]
+    Failed(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// It panicked.
+    #[error("the credential function panicked")]
+    Panicked,
+    /// It did not finish within 10 s, and its future was dropped.
+    #[error("the credential function timed out")]
+    TimedOut,
 }
 
 /// Returns a hint to append to the reason code.
@@ -58,6 +76,22 @@ impl From<Fault> for ConnectError {
 }
 
 impl ConnectError {
+    /// Returns whether a credential, a certificate or the configuration of either side must change before an attempt can succeed.
+    ///
+    /// Examples are `unauthorized`, `version-mismatch` and HTTP 401. A peer that is unreachable, busy or shutting down has not refused.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Self::Target(_) | Self::Exposed => true,
+            Self::Transport(error) => error.is_refusal(),
+            Self::Register(_) => self.is_refused_register(),
+            Self::Fault { .. } | Self::Credential(_) => false,
+        }
+    }
+
+    pub(crate) fn is_refused_register(&self) -> bool {
+        matches!(self, Self::Register(error) if matches!(error.as_str(), "version-mismatch" | "unauthorized" | "dual-gateway"))
+    }
+
     /// Returns whether the request itself is invalid, or the node has terminated.
     pub(crate) fn is_wrong(&self) -> bool {
         match self {
@@ -65,7 +99,7 @@ impl ConnectError {
             Self::Register(error) => {
                 matches!(error.as_str(), "expect-mismatch" | "terminated")
             }
-            Self::Transport(_) | Self::Fault { .. } => false,
+            Self::Transport(_) | Self::Fault { .. } | Self::Credential(_) => false,
         }
     }
 

@@ -2,19 +2,25 @@
 
 pub(crate) mod attempt;
 pub(crate) mod backoff;
+pub(crate) mod forever;
+pub(crate) mod rests;
+pub(crate) mod supplier;
 
 use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use hashbrown::HashMap;
-use nacp_link::{DialId, Node, Token};
+use nacp_link::{DialId, LinkState, Node, Token};
+use nacp_net::Target;
 use nacp_proto::AppId;
 use slotmap::SecondaryMap;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-use attempt::Attempt;
+use crate::connect_error::ConnectError;
+use attempt::{Attempt, Credentials};
+use forever::Forever;
 
 #[derive(Default)]
 pub(crate) struct Dialler {
@@ -22,18 +28,32 @@ pub(crate) struct Dialler {
     /// Keeps each attempt alive until it has settled, even if its future is dropped.
     attempts: HashMap<Token, Arc<Attempt>>,
     reconnectors: HashMap<AppId, Reconnector>,
+    /// Those of `forever()` whose app has not revealed its name yet.
+    unnamed: Vec<Reconnector>,
 }
 
 /// The task that keeps one dialled app online. Dropping this stops it.
 pub(crate) struct Reconnector {
     pub(crate) link_changed: Arc<Notify>,
+    /// Also set while that is unknown.
     pub(crate) is_gateway: bool,
     pub(crate) holds_requests: bool,
-    pub(crate) has_auth: bool,
-    pub(crate) has_http_headers: bool,
+    pub(crate) credentials: Credentials,
+    pub(crate) forever: Option<Arc<Forever>>,
     /// When the last attempt that has ended began.
     pub(crate) last_attempt: Option<Instant>,
     pub(crate) _task: AbortOnDropHandle<()>,
+}
+
+impl Reconnector {
+    /// Orders a `forever()` after the earlier ones, and after any plain `connect`.
+    fn order(&self) -> Option<u64> {
+        self.forever.as_ref().map(|forever| forever.order)
+    }
+
+    fn error(&self) -> Option<Arc<ConnectError>> {
+        self.forever.as_ref()?.error.lock().clone()
+    }
 }
 
 impl Dialler {
@@ -74,20 +94,71 @@ impl Dialler {
         self.reconnectors.insert(app, reconnector);
     }
 
-    /// Returns whether reconnects to `app` send a kind of credential that `attempt` does not.
-    pub(crate) fn would_lose_credential(&self, app: &AppId, attempt: &Attempt) -> bool {
-        self.reconnectors.get(app).is_some_and(|reconnector| {
-            (reconnector.has_auth && attempt.auth.is_none())
-                || (reconnector.has_http_headers && !attempt.target.has_http_headers())
-        })
+    /// Adds a `forever()`, and returns what it replaces.
+    pub(crate) fn keep_forever(
+        &mut self,
+        target: &Target,
+        new: Reconnector,
+    ) -> Option<Reconnector> {
+        if let Some(app) = target.app() {
+            return self.reconnectors.insert(app.clone(), new);
+        }
+        let replaced = self.take_unnamed(|forever| forever.is_at(target));
+        self.unnamed.push(new);
+        replaced
     }
 
-    pub(crate) fn stop(&mut self, app: &AppId) {
-        self.reconnectors.remove(app);
+    pub(crate) fn take_unnamed(
+        &mut self,
+        is_meant: impl Fn(&Forever) -> bool,
+    ) -> Option<Reconnector> {
+        let is_meant = |it: &Reconnector| it.forever.as_deref().is_some_and(&is_meant);
+        let at = self.unnamed.iter().position(is_meant)?;
+        Some(self.unnamed.swap_remove(at))
     }
 
-    pub(crate) fn stop_all(&mut self) {
-        self.reconnectors.clear();
+    /// Adds a `forever()` under the name that its address has given. If the app then has two tasks, returns the one that must end.
+    pub(crate) fn keep_revealed(&mut self, app: &AppId, new: Reconnector) -> Option<Reconnector> {
+        let old = self.reconnectors.get(app);
+        if old
+            .is_some_and(|old| old.order() > new.order() || !new.credentials.cover(old.credentials))
+        {
+            return Some(new);
+        }
+        self.reconnectors.insert(app.clone(), new)
+    }
+
+    pub(crate) fn reconnector(&mut self, app: &AppId) -> Option<&mut Reconnector> {
+        self.reconnectors.get_mut(app)
+    }
+
+    /// Returns whether a `forever()` has ended. On another thread, its task may not have noticed yet.
+    pub(crate) fn has_ended(&self, forever: &Forever) -> bool {
+        let named = forever.app.get().and_then(|app| self.reconnectors.get(app));
+        let mut candidates = named.into_iter().chain(&self.unnamed);
+        !candidates.any(|it| it.order() == Some(forever.order))
+    }
+
+    /// Returns the error of an app's `forever()`, or else that of the latest one which may lead to the app.
+    pub(crate) fn error(&self, node: &Node, to: &AppId) -> Option<Arc<ConnectError>> {
+        if node.link_state(to) == Some(LinkState::Online) {
+            return None;
+        }
+        if let Some(own) = self.reconnectors.get(to).filter(|it| it.forever.is_some()) {
+            return own.error();
+        }
+        let all = self.reconnectors.values().chain(&self.unnamed);
+        let failing = all.filter(|it| it.is_gateway && it.error().is_some());
+        failing.max_by_key(|it| it.order())?.error()
+    }
+
+    pub(crate) fn stop(&mut self, app: &AppId) -> Option<Reconnector> {
+        self.reconnectors.remove(app)
+    }
+
+    pub(crate) fn stop_all(&mut self) -> impl Iterator<Item = Reconnector> + use<> {
+        let named = std::mem::take(&mut self.reconnectors).into_values();
+        named.chain(std::mem::take(&mut self.unnamed))
     }
 
     /// Returns whether a send that began at `since`, and has no route, must wait for a redial. The app may have returned during

@@ -15,6 +15,7 @@ mod dial;
 mod effects;
 mod emit;
 mod fabric;
+mod forever;
 mod handler;
 mod handlers;
 mod hub;
@@ -98,6 +99,8 @@ pub struct Driver {
     timer: Notify,
     flush: Notify,
     members_changed: Notify,
+    /// Notified when the network changes.
+    network: Notify,
     /// Notified after every input while the app drains.
     calls_changed: Notify,
     scheduler: Scheduler,
@@ -193,6 +196,7 @@ impl Driver {
             timer: Notify::new(),
             flush: Notify::new(),
             members_changed: Notify::new(),
+            network: Notify::new(),
             calls_changed: Notify::new(),
             scheduler: Scheduler::new(Handle::current()),
             tasks: TaskTracker::new(),

@@ -36,8 +36,9 @@ pub use clock::{now, wall_clock};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
 pub use compat::Jitter;
-pub use connect_error::ConnectError;
+pub use connect_error::{ConnectError, CredentialError};
 pub use dialler::attempt::Dial;
+pub use dialler::supplier::Supplier;
 pub use driver::{
     Arrivals, ByteWriter, Call, Download, Driver, EventStream, Fabric, Handler, Incoming,
     Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall, OutgoingJob,

@@ -6,7 +6,7 @@ use std::time::Duration;
 ///
 /// Attempts use exponential backoff with full jitter, so that apps that lost the same peer do not all return at once. The delay
 /// doubles up to 4 s, and is reset once a connection outlasts it. There is no further attempt after `version-mismatch`,
-/// `unauthorized` or `dual-gateway`, which retrying cannot fix.
+/// `unauthorized` or `dual-gateway`, except under `Connect::forever`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reconnect {
     pub(crate) is_enabled: bool,

@@ -1,6 +1,7 @@
 //! One attempt to bring an app online.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nacp_link::DialError;
@@ -8,6 +9,8 @@ use nacp_net::{Channel, Stages, Target};
 use nacp_proto::Payload;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::forever::Forever;
+use super::supplier::Supplier;
 use crate::connect_error::ConnectError;
 use crate::mutex::Mutex;
 use crate::reconnect::Reconnect;
@@ -18,12 +21,17 @@ use crate::reconnect::Reconnect;
 pub struct Dial {
     /// The credential for the peer's policy. It is sent only to a target that names its app.
     pub auth: Option<Payload>,
+    /// Replaces `auth` before each attempt.
+    pub auth_with: Option<Supplier<Payload>>,
+    /// Returns its target with new HTTP headers, before each attempt.
+    pub http_headers_with: Option<Supplier<Target>>,
     /// How the app is kept online afterwards.
     pub reconnect: Reconnect,
     /// Observes the stages of each attempt.
     pub stages: Stages,
     /// Whether to retry with backoff until the app is online or the error is permanent.
     pub keeps_trying: bool,
+    pub(crate) forever: Option<Arc<Forever>>,
     channel: Mutex<Option<Box<Channel>>>,
 }
 
@@ -42,10 +50,41 @@ impl fmt::Debug for Dial {
     }
 }
 
+/// Where `auth` and the HTTP headers come from.
+#[derive(Clone, Copy)]
+pub(crate) struct Credentials([Origin; 2]);
+
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Origin {
+    None,
+    Fixed,
+    Function,
+}
+
+impl Credentials {
+    pub(crate) fn of(target: &Target, dial: &Dial) -> Self {
+        let auth = (dial.auth.is_some(), dial.auth_with.is_some());
+        let headers = (target.has_http_headers(), dial.http_headers_with.is_some());
+        Self([auth, headers].map(|kind| match kind {
+            (_, true) => Origin::Function,
+            (true, false) => Origin::Fixed,
+            (false, false) => Origin::None,
+        }))
+    }
+
+    /// Returns whether these can replace `other` without losing a credential or its renewal.
+    pub(crate) fn cover(self, other: Self) -> bool {
+        self.0.iter().zip(&other.0).all(|(own, other)| own >= other)
+    }
+}
+
 /// An attempt at one address. It may take several connections in turn, and lives while its outcome is awaited.
 pub(crate) struct Attempt {
     pub(crate) target: Target,
     pub(crate) auth: Option<Payload>,
+    pub(crate) auth_with: Option<Supplier<Payload>>,
+    http_headers_with: Option<Supplier<Target>>,
+    pub(crate) forever: Option<Arc<Forever>>,
     pub(crate) reconnect: Reconnect,
     pub(crate) stages: Stages,
     channel: Mutex<Option<Box<Channel>>>,
@@ -63,6 +102,9 @@ impl Attempt {
             target: target.clone(),
             // An app that is known only by its own word must not get a credential.
             auth: dial.auth.clone().filter(|_| target.app().is_some()),
+            auth_with: dial.auth_with.clone().filter(|_| target.app().is_some()),
+            http_headers_with: dial.http_headers_with.clone(),
+            forever: dial.forever.clone(),
             reconnect: dial.reconnect,
             stages: dial.stages.for_attempt(),
             channel: Mutex::new(dial.channel.lock().take()),
@@ -77,6 +119,8 @@ impl Attempt {
     pub(crate) fn redial(&self) -> Dial {
         Dial {
             auth: self.auth.clone(),
+            auth_with: self.auth_with.clone(),
+            http_headers_with: self.http_headers_with.clone(),
             reconnect: Reconnect::OFF,
             ..Dial::default()
         }

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use nacp_link::DialError;
-
 use crate::connect_error::ConnectError;
 use crate::reconnect::Reconnect;
 
@@ -30,8 +28,12 @@ impl Backoff {
     /// A link has lasted so long.
     pub(crate) fn lasted(&mut self, time: Duration) {
         if self.policy.is_stable(time, self.next) {
-            self.next = self.policy.first_delay();
+            self.reset();
         }
+    }
+
+    pub(crate) fn reset(&mut self) {
+        self.next = self.policy.first_delay();
     }
 
     pub(crate) fn next_delay(&mut self) -> Duration {
@@ -42,9 +44,9 @@ impl Backoff {
 
     /// Notes a failed attempt, and returns whether another may succeed.
     pub(crate) fn may_heal(&mut self, error: &ConnectError) -> bool {
-        let is = |reason: &str| matches!(error, ConnectError::Register(DialError::Refused { why }) if why == reason);
-        self.is_in_use = is("appId-in-use");
-        !(is("version-mismatch") || is("unauthorized") || is("dual-gateway"))
+        self.is_in_use =
+            matches!(error, ConnectError::Register(error) if error.as_str() == "appId-in-use");
+        !error.is_refused_register()
     }
 }
 

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use nacp_link::{DialError, DialId, Origin, Settlement};
 use nacp_net::{ConnectStage, Target, TransportError};
 use nacp_proto::AppId;
 use nacp_transport_tcp::deadline::sleep_until;
 use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -17,7 +19,7 @@ use super::{Driver, State};
 use crate::clock::now;
 use crate::connect_error::ConnectError;
 use crate::dialler::Reconnector;
-use crate::dialler::attempt::{Attempt, Dial};
+use crate::dialler::attempt::{Attempt, Credentials, Dial};
 use crate::dialler::backoff::{Backoff, random};
 use crate::reconnect::Reconnect;
 use crate::wakes::Wakes;
@@ -27,13 +29,16 @@ const MAX_LOGGED: usize = 16;
 
 /// How long an address may take if there are others to try: a gateway needs 3 s to find that an older connection of the app, at
 /// another gateway, is no more.
-const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
+pub(super) const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
+
+pub(super) const TERMINATED: ConnectError = ConnectError::Register(DialError::Terminated);
 
 impl Driver {
     /// Returns the default options for [`connect`](Self::connect).
     pub fn dial_options(&self) -> Dial {
         let mut dial = Dial::default();
         (dial.auth, dial.reconnect) = (self.options.auth.clone(), self.options.reconnect);
+        dial.auth_with.clone_from(&self.options.auth_with);
         dial
     }
 
@@ -51,9 +56,10 @@ impl Driver {
             target = target.expose_http_headers();
         }
         let _connecting = Connecting::new(self);
-        let (mut backoff, mut logged) = (Backoff::new(Reconnect::default()), Vec::new());
+        let (mut backoff, mut warnings) = (Backoff::new(Reconnect::default()), Warnings::default());
         let mut denied = Denied::default();
         loop {
+            let network_changed = self.network.notified();
             let error = match try_addresses(self, &mut target, &dial, &mut denied).await {
                 Err(error)
                     if dial.keeps_trying && !error.is_wrong() && backoff.may_heal(&error) =>
@@ -65,17 +71,27 @@ impl Driver {
             if denied.covers(&target) || (target.addresses().len() == 1 && error.is_permanent()) {
                 return Err(error);
             }
-            let text = error.to_string();
-            if logged.len() < MAX_LOGGED && !logged.contains(&text) {
-                tracing::warn!(%target, %error, "cannot connect yet");
-                logged.push(text);
-            }
-            let delay = backoff.next_delay();
-            let slept = self.scheduler.enter(async move { sleep(delay).await });
-            slept
-                .await
-                .ok_or(ConnectError::Register(DialError::Terminated))?;
+            warnings.warn(&target, &error);
+            self.back_off(&mut backoff, network_changed).await;
             target.rotate(1);
+        }
+    }
+
+    /// Checks every connection, and ends every wait between two attempts.
+    pub fn network_changed(self: &Arc<Self>) {
+        self.drive(|state, now| state.node().handle_network_changed(now));
+        self.network.notify_waiters();
+    }
+
+    /// `network_changed` must be older than the failed attempt, which may have used the old network.
+    async fn back_off(&self, backoff: &mut Backoff, network_changed: Notified<'_>) {
+        let delay = backoff.next_delay();
+        let slept = self.scheduler.enter(async move { sleep(delay).await });
+        tokio::select! {
+            biased;
+            () = network_changed => backoff.reset(),
+            // If the runtime has shut down, the next attempt fails as terminated.
+            _ = slept => {}
         }
     }
 
@@ -86,11 +102,25 @@ impl Driver {
     }
 }
 
+/// The errors that have been logged since the app was last online.
+#[derive(Default)]
+pub(super) struct Warnings(Vec<String>);
+
+impl Warnings {
+    pub(super) fn warn(&mut self, target: &Target, error: &ConnectError) {
+        let text = error.to_string();
+        if self.0.len() < MAX_LOGGED && !self.0.contains(&text) {
+            tracing::warn!(%target, %error, "cannot connect yet");
+            self.0.push(text);
+        }
+    }
+}
+
 /// Informs the endpoint of a `connect` for as long as it lasts.
-struct Connecting<'a>(&'a Arc<Driver>);
+pub(super) struct Connecting<'a>(&'a Arc<Driver>);
 
 impl<'a> Connecting<'a> {
-    fn new(driver: &'a Arc<Driver>) -> Self {
+    pub(super) fn new(driver: &'a Arc<Driver>) -> Self {
         driver.drive(|state, now| state.endpoint.handle_connecting(now, true));
         Self(driver)
     }
@@ -111,10 +141,11 @@ pub(super) fn handle_settled(
     settlement: &Settlement,
     wakes: &mut Wakes,
 ) {
-    if let Settlement::Connected(app) = settlement
-        && attempt.reconnect.is_enabled
-    {
-        keep_online(driver, state, app, &attempt);
+    if let Settlement::Connected(app) = settlement {
+        if let Some(forever) = &attempt.forever {
+            state.name_forever(now(), forever, app);
+        }
+        keep_online(driver, state, app, &attempt, wakes);
     }
     // After `appId-in-use`, this server is the one that has our session.
     let is_failure = |error: &DialError| !matches!(error.as_str(), "appId-in-use" | "terminated");
@@ -127,28 +158,50 @@ pub(super) fn handle_settled(
     });
 }
 
-fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &Attempt) {
-    // Only the attempt's own register shows that the app admits us without the credential (specification, 4.1.7).
-    if attempt.target.app().is_none()
-        && !attempt.has_registered()
-        && state.dialler.would_lose_credential(app, attempt)
-    {
+fn keep_online(
+    driver: &Arc<Driver>,
+    state: &mut State,
+    app: &AppId,
+    attempt: &Attempt,
+    wakes: &mut Wakes,
+) {
+    let (target, dial) = (attempt.target.clone().expect(app.clone()), attempt.redial());
+    let credentials = Credentials::of(&target, &dial);
+    let is_gateway = state.node().here(app).is_some_and(|info| info.is_gateway);
+    if let Some(present) = state.dialler.reconnector(app) {
+        let loses_nothing = credentials.cover(present.credentials);
+        if let Some(forever) = &present.forever {
+            present.is_gateway = is_gateway;
+            let is_renewal = attempt.reconnect.is_enabled && attempt.has_registered();
+            if is_renewal && loses_nothing && forever.is_at(&target) {
+                present.credentials = credentials;
+                let unused = forever.renewal.lock().replace(Box::new((target, dial)));
+                wakes.call(|| drop(unused));
+            }
+            return;
+        }
+        // Only the attempt's own register shows that the app admits us without the credential (specification, 4.1.7).
+        if attempt.target.app().is_none() && !attempt.has_registered() && !loses_nothing {
+            return;
+        }
+    }
+    if !attempt.reconnect.is_enabled {
         return;
     }
     let redial = Box::new(Redial {
         app: app.clone(),
-        target: attempt.target.clone().expect(app.clone()),
-        dial: attempt.redial(),
+        target,
+        dial,
         backoff: Backoff::new(attempt.reconnect),
     });
     let link_changed = Arc::new(Notify::new());
     let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
     let reconnector = Reconnector {
         link_changed,
-        is_gateway: state.node().here(app).is_some_and(|info| info.is_gateway),
+        is_gateway,
         holds_requests: attempt.reconnect.holds_requests,
-        has_auth: attempt.auth.is_some(),
-        has_http_headers: attempt.target.has_http_headers(),
+        credentials,
+        forever: None,
         last_attempt: None,
         _task: AbortOnDropHandle::new(
             driver
@@ -168,16 +221,16 @@ struct Redial {
 
 impl Redial {
     async fn run(mut self: Box<Self>, driver: Arc<Driver>, link_changed: Arc<Notify>) {
-        let others = self.target.addresses().len() - 1;
+        let mut network_changed = driver.network.notified();
         loop {
             let since = now();
             while driver.lock().node().here(&self.app).is_some() {
                 link_changed.notified().await;
             }
             self.backoff.lasted(now().saturating_duration_since(since));
-            sleep(self.backoff.next_delay()).await;
-            // Apps that have lost one address must not all move to the same next one.
-            self.target.rotate(1 + (random() * others as f64) as usize);
+            Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;
+            network_changed = driver.network.notified();
+            spread(&mut self.target);
             let began = now();
             // A link that has worked outlasts a refusal, which may be an outage of the proxy's directory.
             let denied = &mut Denied::default();
@@ -194,12 +247,24 @@ impl Redial {
             tracing::debug!(app = %self.app, %error, "cannot reconnect");
             if !self.backoff.may_heal(&error) {
                 tracing::warn!(app = %self.app, %error, "giving up reconnecting");
-                driver.drive(|state, now| state.endpoint.handle_refused(now, &self.app));
-                driver.lock().dialler.stop(&self.app);
+                driver.drive(|state, now| {
+                    state.endpoint.handle_refused(now, &self.app);
+                    // Another thread may just have replaced this task.
+                    let present = state.dialler.reconnector(&self.app);
+                    if present.is_some_and(|it| Arc::ptr_eq(&it.link_changed, &link_changed)) {
+                        state.stop_dialling(now, &self.app);
+                    }
+                });
                 return driver.wake_senders();
             }
         }
     }
+}
+
+/// Moves on to any other address. Apps that have lost one must not all move to the same next one.
+pub(super) fn spread(target: &mut Target) {
+    let others = target.addresses().len() - 1;
+    target.rotate(1 + (random() * others as f64) as usize);
 }
 
 /// The addresses for which a proxy has refused the password (specification, 14.7).
@@ -230,7 +295,7 @@ async fn try_addresses(
         let next = denied.usable(target).next().unwrap_or(0);
         target.rotate(next);
         let limit = (untried > 1).then_some(ADDRESS_TIMEOUT);
-        let error = match try_address(driver, Attempt::new(target, dial), limit).await {
+        let error = match try_address(driver, target, dial, limit).await {
             Err(error) if !error.is_wrong() => error,
             ended => return ended,
         };
@@ -248,18 +313,49 @@ async fn try_addresses(
     }
 }
 
-async fn try_address(
+/// Creates an attempt with fresh credentials.
+async fn prepare(driver: &Driver, target: &Target, dial: &Dial) -> Result<Attempt, ConnectError> {
+    let mut attempt = Attempt::new(target, dial);
+    let auth = attempt.auth_with.as_ref().map(|it| it.supply(target));
+    let headers = dial.http_headers_with.as_ref().map(|it| it.supply(target));
+    if auth.is_none() && headers.is_none() {
+        return Ok(attempt);
+    }
+    let supplied: BoxFuture<'static, Result<_, ConnectError>> = Box::pin(async move {
+        if let Some(auth) = auth {
+            attempt.auth = Some(auth.await?);
+        }
+        if let Some(headers) = headers {
+            attempt.target = headers.await?;
+        }
+        Ok(attempt)
+    });
+    let supplied = driver
+        .ended
+        .run_until_cancelled(driver.scheduler.enter(supplied));
+    supplied.await.flatten().ok_or(TERMINATED)?
+}
+
+pub(super) async fn try_address(
     driver: &Arc<Driver>,
-    attempt: Attempt,
+    target: &Target,
+    dial: &Dial,
     limit: Option<Duration>,
 ) -> Result<AppId, ConnectError> {
-    let attempt = Arc::new(attempt);
+    let attempt = Arc::new(prepare(driver, target, dial).await?);
     loop {
         let (mut outcome, dial) = driver.drive(|state, now| {
+            if attempt
+                .forever
+                .as_ref()
+                .is_some_and(|it| state.dialler.has_ended(it))
+            {
+                return Err(TERMINATED);
+            }
             let (outcome, node) = (state.pending.tokens.insert(), state.endpoint.node_mut());
             let dial = state.dialler.connect(now, node, &attempt, outcome.token);
-            (outcome, dial)
-        });
+            Ok((outcome, dial))
+        })?;
         let is_elsewhere = dial.is_none() && !is_tried(driver, &attempt);
         let mut settled = None;
         if let Some((limit, dial)) = limit.zip(dial) {
@@ -280,9 +376,7 @@ async fn try_address(
                 continue;
             }
             Settlement::DialFailed(error) => Err(attempt.error(error)),
-            Settlement::Delivered | Settlement::Answered(_) | _ => {
-                Err(ConnectError::Register(DialError::Terminated))
-            }
+            Settlement::Delivered | Settlement::Answered(_) | _ => Err(TERMINATED),
         };
     }
 }

@@ -9,7 +9,7 @@ use nacp_link::{Event, PeerId};
 
 use super::deferred::Deferred;
 use super::{Driver, State, accept, dial, hub, store};
-use crate::clock::wall_clock_at;
+use crate::clock::{now, wall_clock_at};
 use crate::observers::notices::Notice;
 use crate::pending::streams::Half;
 
@@ -103,6 +103,11 @@ impl State {
             Event::Cancelled { running, reason } => self.serving.cancel(&running, reason, wakes),
             Event::Dial(id) => {
                 if let Some(attempt) = self.dialler.attempt(id) {
+                    if let Some(forever) = &attempt.forever
+                        && let Some(app) = self.node().dial_target(id).cloned()
+                    {
+                        self.name_forever(now(), forever, &app);
+                    }
                     dial::spawn_dial(driver, id, &attempt);
                 }
             }
@@ -130,7 +135,6 @@ impl State {
             }
             Event::Report(report) => observers.notices.push(Notice::Report(report)),
             Event::Terminated => {
-                self.dialler.stop_all();
                 while let Some(deadline) = self.start_order.poll_timeout() {
                     self.start_order.handle_timeout(deadline, &mut out.queues);
                 }
@@ -139,6 +143,7 @@ impl State {
                 wakes.wake(pending.senders.wakers());
                 driver.ended.cancel();
                 driver.tasks.close();
+                self.stop_all_dialling(now());
             }
             // `route_event` has taken these.
             Event::Settled { .. } | Event::Request(_) | Event::Notified { .. } => {}

@@ -9,7 +9,7 @@ use nacp_net::{Listener, Transport};
 use nacp_proto::Payload;
 use nacp_store::JobStorage;
 
-use crate::{Fabric, Hub, Middleware, Reconnect, RegisterPolicy};
+use crate::{Fabric, Hub, Middleware, Reconnect, RegisterPolicy, Supplier};
 
 /// The dependencies and settings of a [`Driver`](crate::Driver).
 #[non_exhaustive]
@@ -28,6 +28,8 @@ pub struct Options {
     pub reconnect: Reconnect,
     /// The default credential.
     pub auth: Option<Payload>,
+    /// Replaces `auth` before each attempt.
+    pub auth_with: Option<Supplier<Payload>>,
     /// Whether credentials may be sent over connections that others can read.
     pub exposes_auth: bool,
     /// The form in which the app encodes its values.
@@ -52,6 +54,7 @@ impl Options {
             hub: None,
             reconnect: Reconnect::default(),
             auth: None,
+            auth_with: None,
             exposes_auth: false,
             form: nacp_proto::Form::Binary,
             stream_capacity: 1024,

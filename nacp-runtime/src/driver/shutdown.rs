@@ -25,7 +25,7 @@ impl Driver {
     /// Fails if the node settles the command as undelivered.
     pub async fn disconnect(self: &Arc<Self>, app: &AppId) -> Result<(), Undelivered> {
         let mut leaving = self.begin(|state, now, token| {
-            state.dialler.stop(app);
+            state.stop_dialling(now, app);
             state.node().disconnect(now, app, Some(token));
         });
         self.wake_senders();
@@ -70,7 +70,7 @@ impl Driver {
     /// Shuts down gracefully, and waits until the tasks have ended.
     pub async fn terminate(self: &Arc<Self>) {
         let mut ending = self.begin(|state, now, token| {
-            state.dialler.stop_all();
+            state.stop_all_dialling(now);
             state.endpoint.set_wall_clock(now, wall_clock());
             state.endpoint.terminate(now, Some(token));
         });

@@ -51,7 +51,7 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
             let message = "refusing to send the credential unencrypted";
             Failure::usage(message).hint("use tls:// or wss://, or pass --expose-auth")
         }
-        ConnectError::Register(_) | _ => closed(),
+        ConnectError::Register(_) | ConnectError::Credential(_) | _ => closed(),
     }
 }
 

@@ -1,0 +1,286 @@
+//! Targets that are dialled until `disconnect` or termination (specification, 4.1.8).
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use nacp_net::Target;
+use nacp_proto::AppId;
+use tokio::sync::Notify;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::dial::{ADDRESS_TIMEOUT, Connecting, TERMINATED, Warnings, spread, try_address};
+use super::{Driver, State};
+use crate::clock::{now, sleep_until};
+use crate::connect_error::ConnectError;
+use crate::dialler::Reconnector;
+use crate::dialler::attempt::{Credentials, Dial};
+use crate::dialler::backoff::{Backoff, random};
+use crate::dialler::forever::Forever;
+use crate::dialler::rests::Rests;
+use crate::reconnect::Reconnect;
+
+impl Driver {
+    /// Dials and redials a target in the background, until [`disconnect`](Self::disconnect) or termination.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the transport finds an address invalid, or the node has ended.
+    pub fn connect_forever(
+        self: &Arc<Self>,
+        target: Target,
+        dial: Dial,
+    ) -> Result<(), ConnectError> {
+        for address in target.addresses() {
+            let checked = self.options.transport.check_address(address);
+            checked.map_err(ConnectError::Transport)?;
+        }
+        let task = Task::new(self, target.clone(), dial);
+        let (link_changed, forever) = (Arc::clone(&task.link_changed), Arc::clone(&task.forever));
+        let credentials = Credentials::of(&target, &task.dial);
+        // An unused task is dropped after the lock, because it owns user code.
+        let mut task = Some(task);
+        self.drive(|state, now| {
+            let task = task.take_if(|_| !self.ended.is_cancelled())?;
+            let task = self
+                .scheduler
+                .spawn_boxed(self.tasks.track_future(task.run()));
+            let reconnector = Reconnector {
+                link_changed,
+                is_gateway: true,
+                holds_requests: false,
+                credentials,
+                last_attempt: None,
+                forever: Some(forever),
+                _task: AbortOnDropHandle::new(task),
+            };
+            state.forever_began(now, target.app());
+            let replaced = state.dialler.keep_forever(&target, reconnector);
+            state.end_reconnectors(now, replaced);
+            Some(())
+        })
+        .ok_or(TERMINATED)?;
+        // They may have waited for the reconnect task that this one replaces.
+        self.wake_senders();
+        Ok(())
+    }
+
+    /// Returns why [`connect_forever`](Self::connect_forever) has not connected to an app, or else to what may be its gateway.
+    pub fn connect_error(&self, to: &AppId) -> Option<Arc<ConnectError>> {
+        let state = self.lock();
+        state.dialler.error(state.endpoint.node(), to)
+    }
+
+    /// Takes the lock.
+    #[expect(dead_code, reason = "for the errors of requests that never left")]
+    pub(crate) fn last_connect_error(&self, to: &AppId) -> Option<String> {
+        self.connect_error(to).map(|error| error.to_string())
+    }
+}
+
+/// Each `forever()` begins once, is named at most once, and ends once. One that replaces another begins or is named first.
+impl State {
+    fn forever_began(&mut self, _now: Instant, app: Option<&AppId>) {
+        tracing::debug!(?app, "staying connected");
+    }
+
+    fn forever_named(&mut self, _now: Instant, app: &AppId) {
+        tracing::debug!(%app, "a target has revealed its app");
+    }
+
+    fn forever_ended(&mut self, _now: Instant, app: Option<&AppId>) {
+        tracing::debug!(?app, "no longer staying connected");
+    }
+
+    /// Gives an unnamed target its name. Its task would do so too late for a `disconnect` that follows at once.
+    pub(super) fn name_forever(&mut self, now: Instant, forever: &Forever, app: &AppId) {
+        if let Some(reconnector) = self.dialler.take_unnamed(|it| it.order == forever.order) {
+            forever.app.get_or_init(|| app.clone());
+            self.forever_named(now, app);
+            let loser = self.dialler.keep_revealed(app, reconnector);
+            self.end_reconnectors(now, loser);
+        }
+    }
+
+    pub(super) fn stop_dialling(&mut self, now: Instant, app: &AppId) {
+        let stopped = self.dialler.stop(app);
+        self.end_reconnectors(now, stopped);
+    }
+
+    pub(super) fn stop_all_dialling(&mut self, now: Instant) {
+        let stopped = self.dialler.stop_all();
+        self.end_reconnectors(now, stopped);
+    }
+
+    fn end_reconnectors(&mut self, now: Instant, ended: impl IntoIterator<Item = Reconnector>) {
+        for forever in ended.into_iter().filter_map(|it| it.forever) {
+            self.forever_ended(now, forever.app.get());
+        }
+    }
+}
+
+struct Task {
+    driver: Arc<Driver>,
+    forever: Arc<Forever>,
+    link_changed: Arc<Notify>,
+    target: Target,
+    dial: Dial,
+    backoff: Backoff,
+    rests: Rests,
+}
+
+impl Task {
+    fn new(driver: &Arc<Driver>, mut target: Target, mut dial: Dial) -> Box<Self> {
+        if driver.options.exposes_auth {
+            target = target.expose_http_headers();
+        }
+        if target.app().is_none() {
+            // It must not get them once it has named itself either.
+            (dial.auth, dial.auth_with) = (None, None);
+        }
+        let forever = Arc::new(Forever::new(&target));
+        dial.forever = Some(Arc::clone(&forever));
+        Box::new(Self {
+            driver: Arc::clone(driver),
+            forever,
+            link_changed: Arc::default(),
+            target,
+            backoff: Backoff::new(std::mem::replace(&mut dial.reconnect, Reconnect::OFF)),
+            dial,
+            rests: Rests::default(),
+        })
+    }
+
+    // The futures are boxed, because the task is usually idle.
+    async fn run(mut self: Box<Self>) {
+        let driver = Arc::clone(&self.driver);
+        let connecting = Connecting::new(&driver);
+        Box::pin(self.connect()).await;
+        drop(connecting);
+        loop {
+            let since = now();
+            self.wait_until(|it| !it.is_online()).await;
+            self.backoff.lasted(now().saturating_duration_since(since));
+            if !Box::pin(self.pause(driver.network.notified())).await {
+                Box::pin(self.connect()).await;
+            }
+        }
+    }
+
+    /// Tries until the app is online, on any connection.
+    async fn connect(&mut self) {
+        let (driver, mut warnings) = (Arc::clone(&self.driver), Warnings::default());
+        loop {
+            let network_changed = driver.network.notified();
+            if self.try_addresses(&mut warnings).await || self.pause(network_changed).await {
+                break;
+            }
+        }
+        self.backoff.is_in_use = false;
+        self.rests.reset();
+        self.set_error(None);
+    }
+
+    /// Waits for the next attempt. Returns `true` if the app has come online instead.
+    async fn pause(&mut self, network_changed: impl Future<Output = ()>) -> bool {
+        spread(&mut self.target);
+        let now = now();
+        let until = match self.rests.next_attempt(now, self.target.addresses()) {
+            Some(at) if at == now => now.checked_add(self.backoff.next_delay()),
+            rested => rested,
+        };
+        tokio::select! {
+            biased;
+            () = self.wait_until(Self::is_online) => return true,
+            () = network_changed => {}
+            () = sleep_until(until) => return false,
+        }
+        self.backoff.reset();
+        self.rests.reset();
+        false
+    }
+
+    /// Tries each address that is not resting. Returns whether the app is online.
+    async fn try_addresses(&mut self, warnings: &mut Warnings) -> bool {
+        self.renew();
+        let mut is_refused_by_app = false;
+        for untried in (1..=self.target.addresses().len()).rev() {
+            if !self.rests.is_resting(now(), self.target.address()) {
+                let Err(error) = self.try_address(untried).await else {
+                    return true;
+                };
+                warnings.warn(&self.target, &error);
+                is_refused_by_app |= !self.backoff.may_heal(&error);
+                self.handle_failed(error);
+            }
+            self.target.rotate(usize::from(untried > 1));
+        }
+        if (is_refused_by_app || self.resting().all(|is_resting| is_resting))
+            && let Some(app) = self.forever.app.get()
+        {
+            self.driver
+                .drive(|state, now| state.endpoint.handle_refused(now, app));
+        }
+        false
+    }
+
+    async fn try_address(&self, untried: usize) -> Result<AppId, ConnectError> {
+        let mut target = self.target.clone();
+        if let Some(app) = self.forever.app.get() {
+            target = target.expect(app.clone());
+        }
+        let has_others = self
+            .resting()
+            .take(untried)
+            .skip(1)
+            .any(|is_resting| !is_resting);
+        let limit = has_others.then_some(ADDRESS_TIMEOUT);
+        try_address(&self.driver, &target, &self.dial, limit).await
+    }
+
+    fn handle_failed(&mut self, error: ConnectError) {
+        let address = self.target.address();
+        if error.is_refused_password() {
+            self.rests.handle_refused_password(address);
+        } else if error.is_refusal() {
+            self.rests.handle_refused(now(), address, random());
+        } else if self.resting().any(|is_resting| is_resting) && self.forever.error.lock().is_some()
+        {
+            // The refusal at the other address is what the user can act on.
+            return;
+        }
+        self.set_error(Some(error));
+    }
+
+    fn set_error(&self, error: Option<ConnectError>) {
+        let _dropped_unlocked =
+            std::mem::replace(&mut *self.forever.error.lock(), error.map(Arc::new));
+    }
+
+    /// Adopts the credentials of a later `connect`.
+    fn renew(&mut self) {
+        let renewal = self.forever.renewal.lock().take();
+        if let Some((target, dial)) = renewal.map(|it| *it) {
+            self.target = target;
+            self.dial.auth = dial.auth;
+            self.dial.auth_with = dial.auth_with;
+            self.dial.http_headers_with = dial.http_headers_with;
+        }
+    }
+
+    /// Returns for each address whether it is resting.
+    fn resting(&self) -> impl Iterator<Item = bool> {
+        let addresses = self.target.addresses().iter();
+        addresses.map(|address| self.rests.is_resting(now(), address))
+    }
+
+    fn is_online(&self) -> bool {
+        let app = self.forever.app.get();
+        app.is_some_and(|app| self.driver.lock().node().here(app).is_some())
+    }
+
+    async fn wait_until(&self, condition: fn(&Self) -> bool) {
+        while !condition(self) {
+            self.link_changed.notified().await;
+        }
+    }
+}
