@@ -85,6 +85,7 @@ pub(crate) enum Timer {
     Hub(HubTimer),
     StreamStop(StreamOwner),
     StreamMemory,
+    StreamPause(AppId),
 }
 
 #[derive(Debug, Clone)]

@@ -13,6 +13,7 @@ mod flight;
 mod items;
 mod ledger;
 mod lifecycle;
+mod pace;
 mod pair;
 mod receiver;
 mod reorder;

@@ -220,6 +220,10 @@ impl Link {
         self.liveness.report_ack_timeout(&self.cx, out);
     }
 
+    pub(crate) fn check(&mut self, peer: &mut Peer, out: &mut Out) {
+        self.liveness.check(&self.cx, peer, out);
+    }
+
     pub(crate) fn probe(&mut self, peer: &mut Peer, out: &mut Out) {
         self.liveness.probe(&self.cx, peer, out);
     }

@@ -2,3 +2,4 @@
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod dialling;
+mod silence;

@@ -122,6 +122,7 @@ impl Endpoint {
                 self.has_stream_work = true;
                 self.streams.handle_memory_due(io);
             }
+            Timer::StreamPause(app) => self.streams.handle_pause_due(io, &app),
             Timer::Routes => self.startup.update(io),
             Timer::Shutdown => self.advance_shutdown(),
             Timer::Group(group) => self.with_dispatcher(|it, _| it.handle_group_due(group)),

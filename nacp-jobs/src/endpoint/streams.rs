@@ -230,7 +230,7 @@ impl Endpoint {
         self.io.now = self.io.now.max(now);
         match event {
             Event::Segment { from, payload, .. } => {
-                self.streams.handle_segment(&self.io, from, payload);
+                self.streams.handle_segment(&mut self.io, from, payload);
                 // The job's response may be the next event.
                 self.obey_streams();
             }
@@ -238,8 +238,9 @@ impl Endpoint {
                 let Some(Purpose::Segment(app)) = self.io.purpose(*token) else {
                     return false;
                 };
+                let app = app.clone();
                 self.streams
-                    .handle_settled(&self.io, app, *token, settlement);
+                    .handle_settled(&mut self.io, &app, *token, settlement);
                 self.io.take(*token);
             }
             Event::Room(_) | Event::Link(_) if LazyLock::get(&self.streams).is_none() => {

@@ -108,6 +108,11 @@ impl Ledger {
         })
     }
 
+    /// Returns how many pairs an app has.
+    pub(super) fn pairs_of(&self, app: &AppId) -> usize {
+        self.apps.get(app).map_or(0, |share| share.buffered.parts())
+    }
+
     /// Gives an app's share to the others if it has no pair left.
     pub(super) fn release_share(&mut self, app: &AppId) {
         if self

@@ -9,7 +9,9 @@ use nacp_proto::{AppId, Charge, Compact, Payload};
 
 use super::api::StreamFailure;
 use super::budget::MemoryMax;
+use super::entry::Role;
 use super::flight::{Content, Flight, InFlight};
+use super::pace::Pace;
 use super::segment::{Header, Side};
 use super::{Command, Entries, Streams};
 use crate::ids::StreamOwner;
@@ -32,6 +34,7 @@ pub(super) struct Route {
     /// The entries that have a segment to send.
     turns: VecDeque<StreamOwner>,
     flight: Flight,
+    pace: Pace,
     /// The unknown ids that have yet to be cancelled.
     cancels: SortedSet<u64>,
     charge: Option<Charge>,
@@ -158,7 +161,7 @@ impl Streams {
 
     pub(crate) fn handle_settled(
         &mut self,
-        io: &Io,
+        io: &mut Io,
         app: &AppId,
         token: Token,
         settlement: &Settlement,
@@ -175,6 +178,9 @@ impl Streams {
                 && let Some(entry) = self.entries.change(*owner)
             {
                 entry.pair.handle_acknowledged(span);
+                if !span.data.is_empty() {
+                    route.pace.handle_data(io, app, *owner);
+                }
             }
         } else {
             route.handle_lost(&mut self.entries, segment.content);
@@ -207,6 +213,7 @@ impl Streams {
             io.abandon(&change.app, &segment.message);
             route.handle_lost(&mut self.entries, segment.content);
         }
+        route.pace.handle_offline(io, &change.app);
         if change.state == LinkState::Dropped {
             for owner in route.turns.drain(..) {
                 if let Some(entry) = self.entries.change(owner) {
@@ -217,7 +224,20 @@ impl Streams {
         }
     }
 
-    pub(crate) fn handle_segment(&mut self, io: &Io, from: &AppId, payload: &Payload) {
+    /// Checks a link whose transfer has paused, unless that is because its only job has finished.
+    pub(crate) fn handle_pause_due(&mut self, io: &mut Io, app: &AppId) {
+        let route = self.routes.get_mut(app);
+        let Some(last) = route.and_then(|route| route.pace.handle_due(io, app)) else {
+            return;
+        };
+        let role = self.entries.all.get(&last).map(|entry| &entry.role);
+        let is_finished = matches!(role, Some(Role::Caller(calling)) if calling.is_finished);
+        if self.ledger.pairs_of(app) > usize::from(is_finished) {
+            io.node.check_link(io.now, app);
+        }
+    }
+
+    pub(crate) fn handle_segment(&mut self, io: &mut Io, from: &AppId, payload: &Payload) {
         let bytes = payload.as_byte_string().unwrap_or_default();
         let Some((header, data)) = Header::read(&bytes) else {
             return tracing::debug!(%from, "ignoring a malformed segment");
@@ -233,6 +253,10 @@ impl Streams {
         };
         if let (StreamOwner::Call(call), false) = (owner, entry.pair.is_open()) {
             self.commands.push_back(Command::Pin(call));
+        }
+        if !data.is_empty() {
+            let route = self.routes.entry(from.clone()).or_default();
+            route.pace.handle_data(io, from, owner);
         }
         if header.cancels {
             entry.pair.end_sending(Err(StreamFailure::Closed));

@@ -15,6 +15,7 @@ mod openings;
 mod oracle;
 mod record;
 mod scenario;
+mod silence;
 mod violations;
 mod world;
 

@@ -75,6 +75,13 @@ impl Node {
             };
             route.is_receiving(now) || route.has_moved(window, now)
         });
+        let timeout = self.config.ack_timeout;
+        if cause == Cause::HeartbeatTimeout
+            && !is_delayed
+            && link.liveness_mut().extend_check(timeout, &self.out)
+        {
+            return;
+        }
         if is_late || is_delayed {
             return link.liveness_mut().postpone(&self.out);
         }
@@ -132,9 +139,10 @@ impl Node {
     }
 
     pub(super) fn beat_early(&mut self, key: LinkKey) {
-        let link = self.links.get(key);
-        if link.is_some_and(|link| link.liveness().is_between_heartbeats()) {
-            self.beat(key, None);
+        if let Some(link) = self.links.get_mut(key)
+            && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
+        {
+            link.check(peer, &mut self.out);
         }
     }
 

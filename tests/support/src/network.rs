@@ -49,6 +49,16 @@ impl Network {
         }
     }
 
+    /// Discards everything on an app's current connections, in both directions.
+    pub fn freeze(&self, app: &str) {
+        for (from, to, faults) in &*self.connections.lock().unwrap() {
+            if from == app || to == app {
+                faults.up(Flow::Swallow);
+                faults.down(Flow::Swallow);
+            }
+        }
+    }
+
     /// Limits an app's current and later connections to so many bytes a second in each direction.
     pub fn throttle(&self, app: &str, speed: u64) {
         self.speeds.lock().unwrap().insert(app.to_owned(), speed);

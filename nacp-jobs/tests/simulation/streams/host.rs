@@ -155,6 +155,7 @@ impl Host {
         env.trace(self.index, format_args!("{fault:?}"));
         match fault {
             Fault::Cut(time) => env.cut(self.index, time),
+            Fault::Freeze => env.freeze(self.index),
             Fault::Restart => {}
             Fault::Disconnect(app) => {
                 self.endpoint
@@ -237,6 +238,9 @@ impl Host {
     }
 
     fn note_link(&self, env: &mut Env, change: &LinkChange) {
+        if change.state == LinkState::Offline {
+            env.first_offline[self.index].get_or_insert(env.at);
+        }
         // Otherwise the loss of a link is no excuse.
         let may_end = env.setup.ends_links;
         for job in self.jobs_with(env, index_of(&change.app)) {

@@ -23,6 +23,7 @@ struct Socket {
     host: usize,
     peer: Option<PeerId>,
     is_broken: bool,
+    is_frozen: bool,
     sent: Accepted,
     last_arrival: u64,
 }
@@ -37,6 +38,16 @@ impl Env {
                     self.network.sockets[end].is_broken = true;
                     let delay = self.rng.range(0..=self.setup.latency);
                     self.wake(delay, self.network.sockets[end].host, Input::Closed(end));
+                }
+            }
+        }
+    }
+
+    pub(super) fn freeze(&mut self, host: usize) {
+        for ends in self.network.sockets.chunks_mut(2) {
+            if ends.iter().any(|end| end.host == host) {
+                for end in ends {
+                    (end.is_broken, end.is_frozen) = (true, true);
                 }
             }
         }
@@ -161,12 +172,14 @@ impl Host {
                 }
                 Transmit::Close { peer, .. } => {
                     if let Some(&index) = self.sockets.get(&peer) {
-                        let delay = env.travel(index, 0);
-                        env.wake(
-                            delay,
-                            env.network.sockets[index ^ 1].host,
-                            Input::Closed(index ^ 1),
-                        );
+                        if !env.network.sockets[index].is_frozen {
+                            let delay = env.travel(index, 0);
+                            env.wake(
+                                delay,
+                                env.network.sockets[index ^ 1].host,
+                                Input::Closed(index ^ 1),
+                            );
+                        }
                         self.close(env, index);
                     }
                 }

@@ -96,6 +96,8 @@ pub(super) enum Ending {
 pub(super) enum Fault {
     /// Breaks the host's connections, and allows none for this time.
     Cut(u64),
+    /// The host's connections carry nothing more, not even their end.
+    Freeze,
     Restart,
     Disconnect(usize),
     Drain,

@@ -29,17 +29,23 @@ pub(super) struct Env {
     pub(super) at: u64,
     pub(super) epoch: Instant,
     pub(super) are_stalls_over: bool,
+    /// When each host first saw a link go offline.
+    pub(super) first_offline: [Option<u64>; NAMES.len()],
     inputs: BTreeMap<(u64, u64), (usize, Input)>,
     steps: u64,
     is_traced: bool,
 }
 
 impl World {
-    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
     pub(super) fn new(seed: u64, is_traced: bool) -> Self {
         let mut rng = Rng::new(seed);
         let mut setup = Setup::new(&mut rng);
         setup.has_shortages = seed % 7 == 3;
+        Self::of(setup, rng, is_traced)
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
+    pub(super) fn of(setup: Setup, rng: Rng, is_traced: bool) -> Self {
         let mut env = Env {
             setup,
             jobs: Vec::new(),
@@ -48,6 +54,7 @@ impl World {
             at: 0,
             epoch: Instant::now(),
             are_stalls_over: false,
+            first_offline: [None; NAMES.len()],
             inputs: BTreeMap::new(),
             steps: 0,
             is_traced,

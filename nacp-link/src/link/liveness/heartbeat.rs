@@ -32,6 +32,8 @@ struct Pending {
     is_accepted: bool,
     is_acknowledged: bool,
     is_challenge: bool,
+    /// For a check: the link's activity when its timeout began.
+    activity: Option<u64>,
     /// For its ACK, or for the response to a challenge.
     deadline: Option<Instant>,
 }
@@ -74,11 +76,40 @@ impl Liveness {
             is_accepted: timeout.is_some(),
             is_acknowledged: false,
             is_challenge: timeout.is_some(),
+            activity: None,
             deadline: timeout.and_then(|timeout| out.after(timeout)),
         }));
         let interval = cx.config.heartbeat_interval;
         self.heartbeat.next = interval.and_then(|interval| out.after(interval));
         self.heartbeat.last_sent = Some(out.now());
+    }
+
+    /// Sends the next heartbeat early, if heartbeats are running and the last one has been answered.
+    pub(crate) fn check(&mut self, cx: &Context, peer: &mut Peer, out: &mut Out) {
+        if self.heartbeat.pending.is_some() {
+            self.extend_check(cx.config.ack_timeout, out);
+        } else if self.heartbeat.next.is_some() {
+            self.send_heartbeat(cx, None, peer, out);
+            let activity = self.activity();
+            if let Some(pending) = &mut self.heartbeat.pending {
+                pending.activity = Some(activity);
+            }
+        }
+    }
+
+    /// Restarts the timeout of a check if anything has arrived since it began, and returns whether it did. On a slow link, its
+    /// ACK waits behind the transfer.
+    pub(crate) fn extend_check(&mut self, timeout: Duration, out: &Out) -> bool {
+        let activity = self.activity();
+        let Some(pending) = &mut self.heartbeat.pending else {
+            return false;
+        };
+        let is_extended =
+            pending.deadline.is_some() && pending.activity.is_some_and(|before| before != activity);
+        if is_extended {
+            (pending.activity, pending.deadline) = (Some(activity), out.after(timeout));
+        }
+        is_extended
     }
 
     /// Starts the heartbeat's ACK timeout.
@@ -136,11 +167,6 @@ impl Liveness {
     /// Returns the deadline of the pending heartbeat.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.heartbeat.pending.as_ref()?.deadline
-    }
-
-    /// Returns whether heartbeats are running, and the last one has been answered.
-    pub(crate) const fn is_between_heartbeats(&self) -> bool {
-        self.heartbeat.next.is_some() && self.heartbeat.pending.is_none()
     }
 
     pub(crate) fn is_challenging(&self) -> bool {
