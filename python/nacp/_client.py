@@ -39,18 +39,25 @@ A = TypeVar("A")
 
 
 def connect(
-    target: str, *, keep_trying: bool = False, timeout: Duration | None = None, **options: Unpack[ConnectOptions]
+    target: str,
+    *,
+    keep_trying: bool = False,
+    forever: bool = False,
+    timeout: Duration | None = None,
+    **options: Unpack[ConnectOptions],
 ) -> Client:
     """Connects to a hub, a worker or a gateway at `[APP@]ADDRESS`, and reconnects from then on.
 
     Raises `ConnectError` if it is unreachable, or with `keep_trying` waits until it is not. `timeout` limits this call, and is
     the default for the calls of the client and its jobs.
+
+    With `forever`, once it has connected, a refusal does not stop the reconnects, and requests wait for a peer that restarts.
     """
     check_names(options, ConnectOptions)
     core = Core(timeout)
     with core.stopping_on_error():
         core.start(_options.settings(options, random_name("python"))).wait()
-        core.connect(target, keep_trying).wait(connecting(core.timeout))
+        core.connect(target, keep_trying, forever).wait(connecting(core.timeout))
     return Client(core)
 
 

@@ -79,13 +79,13 @@ class Core:
 
         return Operation(self.node.start(encode(settings, "options"), handlers), read)
 
-    def connect(self, target: str, keep_trying: bool) -> Operation[str]:
+    def connect(self, target: str, keep_trying: bool, forever: bool) -> Operation[str]:
         def read(cbor: bytes) -> str:
             peer, is_gateway = decode(cbor)
             self.dialled, self.to = peer, None if is_gateway else peer
             return str(peer)
 
-        return Operation(self.node.connect(target, keep_trying), read)
+        return Operation(self.node.connect(target, keep_trying, forever), read)
 
     def addressed_to(self, app: str) -> Core:
         view = copy.copy(self)

@@ -95,6 +95,8 @@ class WorkOptions(ServeOptions, total=False):
     store: Path | None
     #: Connects in the background, for as long as the target is unreachable.
     keep_trying: bool
+    #: Once it has connected, a refusal does not stop the worker. It retries with delays of up to 15 minutes.
+    forever: bool
 
 
 @dataclass(frozen=True, kw_only=True)

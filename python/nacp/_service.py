@@ -119,7 +119,7 @@ class Service:
                 limit = slots if runner == "jobs" else _ABILITY_THREADS
                 Threads(self._app, inbox, limit, self._loop, self._watchdog(runner, limit, None))
         if self._target and not self._options.get("keep_trying"):
-            return self.core.connect(self._target, False)
+            return self.core.connect(self._target, False, self._options.get("forever", False))
         return None
 
     def _watchdog(self, runner: str, slots: int, loop: Loop | None) -> Watchdog:
@@ -141,14 +141,17 @@ class Service:
 
     def _maintain(self, target: str) -> None:
         """The library stops reconnecting after a refusal that is final. Dialling again brings that to light."""
+        forever = self._options.get("forever", False)
         with contextlib.suppress(Closed):
             changes = self.core.watch_links()
             while not self._is_closing:
                 try:
-                    peer = self.core.connect(target, True).wait()
+                    peer = self.core.connect(target, True, forever).wait()
                 except (ConnectError, ValueError) as error:
                     return self._fail(error if isinstance(error, Error) else ConnectError(str(error), "target"))
                 self._report_connection(peer)
+                if forever:
+                    return
                 while any(it.app == peer and it.state == "online" for it in self.core.links()):
                     if changes.take() is None:
                         return

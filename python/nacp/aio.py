@@ -52,7 +52,12 @@ class Starting(Generic[C]):
 
 
 def connect(
-    target: str, *, keep_trying: bool = False, timeout: Duration | None = None, **options: Unpack[ConnectOptions]
+    target: str,
+    *,
+    keep_trying: bool = False,
+    forever: bool = False,
+    timeout: Duration | None = None,
+    **options: Unpack[ConnectOptions],
 ) -> Starting[Client]:
     """Connects to a hub, a worker or a gateway, as `nacp.connect` does."""
     check_names(options, ConnectOptions)
@@ -61,7 +66,7 @@ def connect(
         core = Core(timeout)
         with core.stopping_on_error():
             await core.start(_options.settings(options, random_name("python")))
-            await core.connect(target, keep_trying).wait_async(connecting(core.timeout))
+            await core.connect(target, keep_trying, forever).wait_async(connecting(core.timeout))
         return Client(core)
 
     return Starting(start)

@@ -110,12 +110,17 @@ impl Node {
     }
 
     /// Returns the peer's id, and whether it is a gateway.
-    fn connect(&self, target: String, keeps_trying: bool) -> PyResult<Pending> {
+    ///
+    /// `forever` begins after the first connection, which tells the caller where its requests go.
+    fn connect(&self, target: String, keeps_trying: bool, forever: bool) -> PyResult<Pending> {
         self.spawn(|app| async move {
             let peer = match keeps_trying {
-                true => app.connect(target).keep_trying().await?,
-                false => app.connect(target).await?,
+                true => app.connect(&target).keep_trying().await?,
+                false => app.connect(&target).await?,
             };
+            if forever {
+                app.connect(target).forever()?;
+            }
             value(&(&peer, app.link(&peer).is_some_and(|link| link.is_gateway)))
         })
     }

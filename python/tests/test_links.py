@@ -4,7 +4,7 @@ import sys
 
 import pytest
 import tasks
-from conftest import CLI, PATIENCE, until
+from conftest import CLI, PATIENCE, complete, until
 
 import nacp
 
@@ -66,6 +66,27 @@ def test_secrets_admit_apps_and_only_listed_workers_get_jobs(app, farm):
             farm.worker(hub.target, "--as", "workers/1", "--auth-file", "secret")
             assert job.result() == 1
             assert [it.app for it in hub.queues()[0].workers] == ["workers/1"]
+
+
+def test_forever_outlasts_a_refusal(api, app, farm, reserved_address, caplog):
+    def start(secret):
+        return nacp.start_hub(farm.folder / "jobs.redb", ["echo"], listen=reserved_address, secrets={"team/*": secret})
+
+    def logged(*words):
+        return sum(all(word in line for word in words) for line in caplog.messages)
+
+    caplog.set_level("INFO", "nacp")
+    with start("one") as hub:
+        client = complete(api.connect(hub.target, name="team/*", auth="one", forever=True))
+        worker = nacp.work(app, hub.target, name="team/*", auth="one", forever=True)
+        until(lambda: logged("is connected to"))
+    with worker:
+        with start("two"):
+            until(lambda: logged("cannot connect yet", "unauthorized") == 2)
+        with start("one"):
+            job = complete(client.run("echo", 1, timeout=PATIENCE))
+            assert complete(job.result(timeout=PATIENCE)) == 1
+    complete(client.close())
 
 
 def test_certificates_authenticate_both_sides(app, farm):
