@@ -58,6 +58,10 @@ impl Site {
     }
 
     async fn server(&self) -> NApp {
+        self.listener().start().await.unwrap()
+    }
+
+    fn listener(&self) -> Builder {
         let site = self.clone();
         let policy = move |applicant: &Applicant| {
             let given = applicant
@@ -72,12 +76,7 @@ impl Site {
                 Decision::Refuse
             }
         };
-        self.app("server")
-            .listen("here")
-            .policy(policy)
-            .start()
-            .await
-            .unwrap()
+        self.app("server").listen("here").policy(policy)
     }
 
     fn require(&self, secret: Option<&'static str>) {
@@ -292,5 +291,38 @@ async fn it_fails_for_an_invalid_target_and_after_termination() {
     assert_eq!(
         agent.connect(TARGET).forever().unwrap_err().to_string(),
         "cannot register: terminated"
+    );
+}
+
+#[cfg(feature = "store")]
+#[tokio::test]
+async fn a_refusal_interrupts_the_attempts_of_a_hub() {
+    let (site, folder) = (Site::default(), tempfile::tempdir().unwrap());
+    let store = nacp::store::JobStore::open(folder.path().join("jobs")).unwrap();
+    let hub = site
+        .listener()
+        .hub(store, nacp::hub::HubConfig::new(["work"]))
+        .start()
+        .await
+        .unwrap();
+    let (sender, mut steps) = tokio::sync::mpsc::unbounded_channel();
+    let work = move |ctx: nacp::JobContext, (): ()| {
+        let sender = sender.clone();
+        async move {
+            sender.send("started")?;
+            ctx.interrupted().await;
+            Ok::<_, nacp::HandlerError>(sender.send("interrupted")?)
+        }
+    };
+    let worker = site.app("worker").job("work", work).start().await.unwrap();
+    worker.connect(TARGET).forever().unwrap();
+    let _job = hub.run("server", "work", &()).key("k").await.unwrap();
+    assert_eq!(timeout(HOUR / 60, steps.recv()).await, Ok(Some("started")));
+    tokio::time::pause();
+    site.require(Some("new"));
+    hub.revise_policy().await;
+    assert_eq!(
+        timeout(LONGEST_REDIAL, steps.recv()).await,
+        Ok(Some("interrupted"))
     );
 }
