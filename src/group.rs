@@ -22,6 +22,10 @@ use crate::{Job, NApp, RequestError};
 /// Otherwise losing the worker fails it with [`RequestError::Gone`], unless it has a [`key`](Self::key) or is
 /// [`idempotent`](Self::idempotent).
 ///
+/// Equal workers take turns, in an order that differs between apps. A job without a key that finds its worker's slots taken by other
+/// apps keeps its place there, and moves if another worker has a free slot first, unless it has been sent a signal. A request that
+/// every worker refuses is offered again until its timeout, which is then [`RequestError::TimedOutAfterRefusal`].
+///
 /// An ability call is refused if it has `retry`, `retry_from_checkpoint`, `skip_repeated_parts` or `max_away`.
 ///
 /// # Cancel safety

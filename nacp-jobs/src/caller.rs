@@ -1,5 +1,6 @@
 //! The jobs that this app has submitted (specification, 15.3).
 
+mod balancing;
 mod call;
 mod inputs;
 mod parts;
@@ -44,6 +45,10 @@ pub(crate) enum Note {
     Unavailable,
     /// The call is unassigned again, because the handler declined it.
     Declined,
+    /// The call has entered or left the queue of a worker that would give it back.
+    Queued,
+    /// The call is unassigned again, because its worker has given it back.
+    Reclaimed,
     /// The call is unassigned again, because its worker no longer has the job.
     Expired,
     /// The request has ended and may have run. A keyed call waits for the same worker, and another is unassigned.
@@ -408,6 +413,7 @@ impl Caller {
         let failure = match outcome {
             Outcome::Response { .. } => None,
             Outcome::Unanswered(reason) => Some(reason),
+            Outcome::TimedOutAfterRefusal(_) => Some(Undelivered::Timeout),
             Outcome::NoWorker => Some(Undelivered::NoRoute),
         };
         self.note(
@@ -437,6 +443,7 @@ impl Caller {
             let is_known = |is_joined: &bool| !is_joined || call.mark.is_none();
             call.note_created(io, id, is_joined.filter(is_known).map(|joined| !joined));
         }
+        let outcome = call.explain(outcome);
         call.emit(io, Effect::Finished { call: id, outcome });
         (call.is_reported, call.is_dispatched) = (true, false);
         // A keyed job that was given up may still run, so its handle can still abort it.

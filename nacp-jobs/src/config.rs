@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub(crate) const DEFAULT_FAILOVER_DELAY: Duration = Duration::from_secs(3);
+
 /// Options of an [`Endpoint`](crate::Endpoint).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -16,7 +18,7 @@ pub struct Config {
     pub max_results: usize,
     /// The most bytes of retained outcomes. A single outcome may exceed it. Default 256 MiB.
     pub max_result_bytes: usize,
-    /// How long a dispatcher waits for an unreachable worker. Default 3 s.
+    /// How long a dispatcher waits for an unreachable worker. Default 3 s. After an outage of their gateway, workers have at least 5 s.
     pub failover_delay: Duration,
     /// How often dispatched work may lose its worker before it fails. Default 5.
     pub max_attempts: u32,
@@ -32,7 +34,7 @@ impl Default for Config {
             max_jobs_per_caller: 16_384,
             max_results: 65_536,
             max_result_bytes: 256 << 20,
-            failover_delay: Duration::from_secs(3),
+            failover_delay: DEFAULT_FAILOVER_DELAY,
             max_attempts: 5,
             stream_window: 8 << 20,
         }

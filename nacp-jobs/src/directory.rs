@@ -24,6 +24,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delays before asking a gateway again that has refused to list its members.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 
+/// How long apps take to return after an outage: the longest default delay between two dials, 4 s, and 1 s to register.
+pub(crate) const RETURN_TIME: Duration = Duration::from_secs(5);
+
+/// How long a gateway that has unregistered counts as restarting.
+const RESTART_TIME: Duration = Duration::from_secs(30);
+
 /// The most bytes of names and declarations recorded from one gateway.
 const MAX_BYTES: usize = 256 << 20;
 
@@ -47,6 +53,10 @@ struct Gateway {
     read: Seen,
     is_online: bool,
     is_complete: bool,
+    /// Whether it has unregistered, and is kept only to explain the absence of its members.
+    has_left: bool,
+    /// Until when its members may be returning from its outage.
+    returning_until: Option<Instant>,
     request: Option<Outstanding>,
     failures: u32,
     alarm: Alarm,
@@ -56,6 +66,8 @@ struct Gateway {
 pub(crate) enum Input<'a> {
     /// Its link or its declaration has changed.
     Link,
+    /// It has unregistered.
+    Left,
     /// The request for its members has settled.
     Page(&'a Settlement),
     /// Its timer has fired.
@@ -150,6 +162,14 @@ impl Directory {
         self.reconnected_at
     }
 
+    /// Returns until when apps may be returning from the outage of a gateway, which this app need not have witnessed.
+    pub(crate) fn returning_until(&self) -> Option<Instant> {
+        self.gateways
+            .values()
+            .filter_map(|gateway| gateway.returning_until)
+            .max()
+    }
+
     /// Returns when an app with jobs last became unreachable.
     pub(crate) const fn departed_at(&self) -> Instant {
         self.departed_at
@@ -197,7 +217,9 @@ impl Directory {
     fn update(&mut self, io: &mut Io, app: &AppId, input: Input<'_>) {
         match input {
             Input::Link => self.handle_link(io, app),
+            Input::Left => self.handle_left(io, app),
             Input::Page(settlement) => self.handle_page(io, app, settlement),
+            Input::Due if self.has_left(app) => self.remove_gateway(io, app),
             Input::Due => self.handle_gateway_due(io, app),
         }
     }
@@ -215,9 +237,29 @@ impl Directory {
             self.record(io, app, Some(before));
         }
         self.set_online(io, app, false);
-        if io.node.link_state(app).is_none()
-            && let Some(mut gateway) = self.gateways.remove(app)
-        {
+        if io.node.link_state(app).is_none() && !self.has_left(app) {
+            self.remove_gateway(io, app);
+        }
+    }
+
+    /// A graceful restart of a gateway must not cause the failover that its crash would not.
+    fn handle_left(&mut self, io: &mut Io, app: &AppId) {
+        if self.gateways.contains_key(app) {
+            self.set_online(io, app, false);
+            self.remove_gateway(io, app);
+            let gateway = self.gateways.entry(app.clone()).or_default();
+            gateway.has_left = true;
+            let until = io.after(RESTART_TIME);
+            io.set(&mut gateway.alarm, Timer::Members(app.clone()), Some(until));
+        }
+    }
+
+    fn has_left(&self, app: &AppId) -> bool {
+        self.gateways.get(app).is_some_and(|it| it.has_left)
+    }
+
+    fn remove_gateway(&mut self, io: &mut Io, app: &AppId) {
+        if let Some(mut gateway) = self.gateways.remove(app) {
             io.set(&mut gateway.alarm, Timer::Members(app.clone()), None);
             if let Some(request) = gateway.request {
                 io.abandon(app, &request);
@@ -237,8 +279,9 @@ impl Directory {
 
     fn find_gateways(&mut self, io: &mut Io) {
         for name in io.node.gateways().cloned().collect::<Vec<_>>() {
-            if !self.gateways.contains_key(&name) {
+            if !self.gateways.contains_key(&name) || self.has_left(&name) {
                 let gateway = self.gateways.entry(name.clone()).or_default();
+                gateway.has_left = false;
                 io.set(
                     &mut gateway.alarm,
                     Timer::Members(name.clone()),
@@ -329,6 +372,9 @@ impl Directory {
         let Some(gateway) = self.gateways.get_mut(name) else {
             return;
         };
+        if let Some(ms) = page.returning_ms {
+            gateway.returning_until = Some(io.after(Duration::from_millis(ms).min(RETURN_TIME)));
+        }
         let mut changes = Vec::new();
         if page.is_reset {
             gateway.bytes = 0;

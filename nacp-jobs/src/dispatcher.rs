@@ -71,6 +71,14 @@ pub(crate) trait DispatcherInputs: Send + Sync {
         settlement: &Settlement,
     );
 
+    fn handle_vacancy(
+        &mut self,
+        parts: &mut Parts<'_>,
+        id: GroupId,
+        app: &AppId,
+        settlement: &Settlement,
+    );
+
     fn stop_superseded(&mut self, parts: &mut Parts<'_>, app: &AppId);
 
     fn handle_superseded(
@@ -222,6 +230,18 @@ impl DispatcherInputs for Dispatcher {
     ) {
         self.update(parts, id, |group, cx| {
             group.handle_located(cx, app, settlement)
+        });
+    }
+
+    fn handle_vacancy(
+        &mut self,
+        parts: &mut Parts<'_>,
+        id: GroupId,
+        app: &AppId,
+        settlement: &Settlement,
+    ) {
+        self.update(parts, id, |group, cx| {
+            group.handle_vacancy(cx, app, settlement)
         });
     }
 

@@ -199,6 +199,8 @@ pub enum Outcome {
     Unanswered(Undelivered),
     /// No worker was available, and the caller chose not to wait.
     NoWorker,
+    /// A dispatched call has timed out, and this was its last refusal. A later attempt may have run.
+    TimedOutAfterRefusal(Box<Answer>),
 }
 
 impl Outcome {

@@ -71,7 +71,7 @@ impl Endpoint {
         node.report_unsent();
         let (limits, window) = (config.clone(), config.stream_window);
         Self {
-            feed: node.is_gateway().then(|| Box::new(Feed::new(unix))),
+            feed: node.is_gateway().then(|| Box::new(Feed::new(now, unix))),
             io: Io::new(node, now),
             worker: lazy(move || Worker::new(limits, now, unix)),
             hub: None,

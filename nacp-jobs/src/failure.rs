@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 const FAILED: &str = "processor-failed";
 const REJECTED: &str = "processor-rejected";
 
+/// The kind of the refusal that gives a queued job back to its dispatcher.
+pub(crate) const RECALLED: &str = "recalled";
+
 /// The payload of an error response.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -189,6 +192,13 @@ pub(crate) fn no_streams() -> Answer {
 pub(crate) fn no_stream_memory() -> Answer {
     let error = "this app has no memory for another stream: close some or raise its memory_max";
     Failure::new(error).unavailable().rejected()
+}
+
+pub(crate) fn recalled() -> Answer {
+    Failure::new("the caller has recalled the job before its start")
+        .of_kind(RECALLED)
+        .unavailable()
+        .rejected()
 }
 
 pub(crate) fn forbidden() -> Answer {

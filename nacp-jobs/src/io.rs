@@ -49,6 +49,7 @@ pub(crate) enum Purpose {
     Members(AppId),
     Declare(AppId),
     Locate(GroupId, AppId),
+    Vacancy(GroupId, AppId),
     Supersede(AppId, JobKey),
     /// A checkpoint or log text on its way to a hub.
     AttemptReport(JobId),
@@ -67,6 +68,7 @@ pub(crate) enum Timer {
     StoreRetry,
     StoreLinger,
     Positions(HandlerId),
+    Vacancies,
     Readers(AppId),
     Control(JobId),
     Call(CallId),

@@ -84,4 +84,6 @@ pub struct Placement {
     pub any_slot: bool,
     /// Whether to fail instead of waiting for a worker.
     pub now_or_never: bool,
+    /// Whether to fail with the refusal once every reachable worker has declined the work, instead of offering it again.
+    pub fails_if_declined: bool,
 }

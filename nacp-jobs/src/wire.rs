@@ -118,6 +118,9 @@ pub(crate) struct Status {
     pub(crate) is_paused: bool,
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) is_read_only: bool,
+    /// Whether the job waits for a slot, and would be given back on request.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_movable: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -160,9 +163,13 @@ pub(crate) struct Resubmit {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Locate {
     pub(crate) name: Text,
     pub(crate) keys: Vec<Text>,
+    /// Asks for the free slots: at once if it is 0, and otherwise when one has been free for so long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) slot_free_ms: Option<u32>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -170,6 +177,9 @@ pub(crate) struct Locate {
 pub(crate) struct Located {
     pub(crate) is_accepting: bool,
     pub(crate) jobs: Vec<Holding>,
+    /// How many jobs would start at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) free: Option<usize>,
 }
 
 /// What a worker has under a key.
@@ -259,6 +269,9 @@ pub(crate) struct Page {
     #[serde(default)]
     pub(crate) has_more: bool,
     pub(crate) read: Seen,
+    /// For how long apps may still be returning from an outage of the gateway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) returning_ms: Option<u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | [`table`] | the unfinished jobs, by id, by key and by caller |
 //! | [`slots`] | the handlers, with their queues, limits and users |
+//! | [`vacancies`] | the dispatchers that wait for a free slot |
 //! | [`runs`] | what is running, and what waits for a reader |
 //! | [`outcomes`] | retention, uptime and their alarms |
 //! | [`store`] | the journal, and what each change writes |
@@ -30,6 +31,7 @@ mod store;
 mod suspects;
 mod table;
 mod transition;
+mod vacancies;
 
 use std::time::{Duration, Instant};
 
@@ -38,11 +40,13 @@ use nacp_proto::AppId;
 
 use crate::clock::WallClock;
 use crate::config::Config;
+use crate::failure;
 use crate::ids::{HandlerId, JobId, ReaderId};
 use crate::io::Io;
 use crate::owner::controls::Controls;
 use crate::owner::readers::Readers;
 use hubs::Hubs;
+use job::Job;
 use lifecycle::Lifecycle;
 use outcomes::Outcomes;
 use runs::Runs;
@@ -52,6 +56,7 @@ use state::Input;
 use store::Store;
 use suspects::Suspects;
 use table::JobTable;
+use vacancies::Vacancies;
 
 /// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
 const MAX_CLOCK_STEP: u64 = 10_000_000;
@@ -62,6 +67,7 @@ pub(crate) struct Worker {
     clock: WallClock,
     jobs: JobTable,
     slots: Slots,
+    vacancies: Vacancies,
     suspects: Suspects,
     runs: Runs,
     readers: Readers,
@@ -78,6 +84,7 @@ impl Worker {
             clock: WallClock::new(now, unix),
             jobs: JobTable::new(&config),
             slots: Slots::default(),
+            vacancies: Vacancies::default(),
             suspects: Suspects::default(),
             runs: Runs::default(),
             readers: Readers::default(),
@@ -127,6 +134,12 @@ impl Worker {
             self.start_queued(io, handler);
             self.refresh_positions(io, handler);
         }
+        let free = |name: &str| {
+            self.slots
+                .free(name)
+                .filter(|_| self.lifecycle.is_serving())
+        };
+        self.vacancies.advance(io, free);
         while let Some(receipt) = self.readers.poll(io) {
             self.runs
                 .handle_receipt(io, receipt, &mut self.jobs, &mut self.readers);
@@ -196,8 +209,14 @@ impl Worker {
         self.readers.handle_item_settled(io, reader, settlement);
     }
 
-    /// Returns `false` if the request is not for a job.
+    /// Returns `false` if the request is for neither a job nor a slot.
     pub(crate) fn handle_abandoned(&mut self, io: &mut Io, request: &RunningId) -> bool {
-        self.readers.handle_abandoned(io, request)
+        if let Some((_, id)) = self.readers.find(request)
+            && self.jobs.get(id).is_some_and(Job::is_movable)
+        {
+            self.discard(io, id, failure::recalled());
+            return true;
+        }
+        self.readers.handle_abandoned(io, request) || self.vacancies.dismiss(io, request)
     }
 }

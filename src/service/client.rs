@@ -38,8 +38,11 @@ impl Client {
     }
 
     /// Creates a client that sends each request to any app that serves it, by the rules of [`AnyRequest`](crate::AnyRequest).
+    ///
+    /// Unlike that, a request fails with the refusal once the handler or middleware of every reachable server has refused it. It
+    /// still waits for a server that is only draining or overloaded. A stream fails with the first refusal, since it has begun.
     pub fn any(app: &NApp) -> Self {
-        Self(Arc::new(Route::new(Arc::clone(app.driver()), None))).holding(app.clone())
+        Self(Arc::new(Route::service(Arc::clone(app.driver())))).holding(app.clone())
     }
 
     /// Serves `handlers` in memory, and returns a connected client for tests. The two apps are named `server` and `client`, and stop

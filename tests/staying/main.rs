@@ -1,5 +1,6 @@
 //! Late starts, deploys, changing credentials and dead connections, in virtual time.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
+mod balancing;
 mod dialling;
 mod silence;

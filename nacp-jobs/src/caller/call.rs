@@ -5,6 +5,7 @@ use std::time::Instant;
 use nacp_link::{OPEN_STREAMS, Refused, Request, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Payload, Signal};
 
+use super::balancing::Refusals;
 use super::parts::PartCursor;
 use super::signals::Signals;
 use super::state::State;
@@ -68,6 +69,7 @@ pub(super) struct Call {
     /// The workers that may still run the job, although the call has left them and no other has taken it over.
     /// It is nearly always empty, so it spends no memory on a capacity.
     pub(super) left_behind: Box<[AppId]>,
+    pub(super) refusals: Option<Box<Refusals>>,
     pub(super) signals: Signals,
     pub(super) parts: PartCursor,
     pub(super) deadline: Option<Instant>,
@@ -106,6 +108,7 @@ impl Call {
             shown: (JobState::Runs, false),
             abort: None,
             left_behind: Box::default(),
+            refusals: None,
             signals: Signals::default(),
             parts: PartCursor::default(),
             away_deadline: None,

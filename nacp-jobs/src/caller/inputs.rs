@@ -177,6 +177,7 @@ impl CallerInputs for Caller {
         let Some(call) = self.calls.get_mut(&id) else {
             return;
         };
+        let was_movable = call.status.is_movable;
         call.status = payload.decode().unwrap_or_else(|_| Status {
             is_accepted: true,
             ..Status::default()
@@ -202,7 +203,13 @@ impl CallerInputs for Caller {
             call.abort = None;
         }
         if !call.status.is_accepted {
-            return call.refresh(io, id);
+            call.refresh(io, id);
+            if call.status.is_movable != was_movable {
+                call.signals.is_held = false;
+                self.note(id, Note::Queued);
+                self.schedule(id);
+            }
+            return;
         }
 
         if call.abort.is_none() {

@@ -163,6 +163,7 @@ impl Call {
             Outcome::Response { .. } => return None,
             Outcome::Unanswered(reason) if self.survives(*reason) => return None,
             Outcome::Unanswered(reason) => reason.to_string(),
+            Outcome::TimedOutAfterRefusal(_) => Undelivered::Timeout.to_string(),
             Outcome::NoWorker => "no worker is available".to_owned(),
         };
         Some(Loss {

@@ -151,41 +151,53 @@ impl Call {
             let is_unknown = response.is_joined.is_none() && failure::is_ambiguous(why, payload);
             let has_options = self.submission.options.is_some();
             let has_streams = self.submission.has_streams;
-            let next =
-                if has_streams && Failure::unsupported(why, payload).is_some() && !self.is_pinned {
-                    Some(Next::Finish(Outcome::local_error(failure::no_streams())))
-                } else if self.is_pinned
-                    || (has_streams && !failure.is_unavailable && is_declined(why, &failure))
-                {
-                    None
-                } else if has_options
-                    && is_unknown
-                    && let Some(refusal) = Failure::unsupported(why, payload)
-                {
-                    Some(Next::Finish(Outcome::local_error(refusal)))
-                } else if !has_options && self.mark.is_some() && is_unknown {
-                    // The request may have been replayed to an older release, or the worker drives a bare node.
-                    self.is_mark_refused = true;
-                    Some(Next::Resubmit(Duration::ZERO))
-                } else if class == FailureClass::Expired
-                    && self.mark == Some(Mode::Join)
-                    && self
-                        .holder
-                        .as_ref()
-                        .is_some_and(|holder| !holder.is_stored && holder.instance != self.instance)
-                    && !self.has_expired
-                {
-                    // The request was replayed to a worker that has restarted without a store.
-                    Some(Next::Resubmit(Duration::ZERO))
-                } else if failure.is_unavailable {
-                    self.after_unavailable(request)
-                } else if self.abort.is_some() {
-                    self.after_error_of_aborted(io, class)
-                } else if failure.is(Failure::PERMANENT) {
-                    None
-                } else {
-                    self.after_error(request, class, is_declined(why, &failure))
-                };
+            let next = if has_streams
+                && Failure::unsupported(why, payload).is_some()
+                && !self.is_pinned
+            {
+                Some(Next::Finish(Outcome::local_error(failure::no_streams())))
+            } else if self.is_pinned
+                || (has_streams && !failure.is_unavailable && is_declined(why, &failure))
+            {
+                None
+            } else if has_options
+                && is_unknown
+                && let Some(refusal) = Failure::unsupported(why, payload)
+            {
+                Some(Next::Finish(Outcome::local_error(refusal)))
+            } else if !has_options && self.mark.is_some() && is_unknown {
+                // The request may have been replayed to an older release, or the worker drives a bare node.
+                self.is_mark_refused = true;
+                Some(Next::Resubmit(Duration::ZERO))
+            } else if class == FailureClass::Expired
+                && self.mark == Some(Mode::Join)
+                && self
+                    .holder
+                    .as_ref()
+                    .is_some_and(|holder| !holder.is_stored && holder.instance != self.instance)
+                && !self.has_expired
+            {
+                // The request was replayed to a worker that has restarted without a store.
+                Some(Next::Resubmit(Duration::ZERO))
+            } else if self.is_dispatched && self.status.is_movable && failure.is(failure::RECALLED)
+            {
+                self.void(request);
+                Some(Next::Unassign(Note::Reclaimed))
+            } else if failure.is_unavailable {
+                self.after_unavailable(request)
+            } else if self.abort.is_some() {
+                self.after_error_of_aborted(io, class)
+            } else if failure.is(Failure::PERMANENT) {
+                None
+            } else {
+                self.after_error(request, class, is_declined(why, &failure))
+            };
+            if matches!(
+                next,
+                Some(Next::Unassign(Note::Declined | Note::Unavailable))
+            ) {
+                self.note_refusal(why, payload);
+            }
             if let Some(next) = next {
                 return next;
             }

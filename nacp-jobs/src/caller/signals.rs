@@ -32,16 +32,25 @@ pub(super) struct Signals {
     in_flight: SortedMap<u64, InFlight>,
     /// Whether the last abort has been acknowledged.
     is_abort_delivered: bool,
+    is_used: bool,
+    /// Whether signals wait, because the request may be on its way back to the dispatcher. An abort ends that.
+    pub(super) is_held: bool,
 }
 
 impl Signals {
     pub(super) fn push(&mut self, io: &mut Io, signal: Signal, token: Option<Token>) {
         self.is_abort_delivered &= signal != Signal::Abort;
+        self.is_held &= signal != Signal::Abort;
+        self.is_used = true;
         self.waiting.insert(io.next_id(), Pending { signal, token });
     }
 
     pub(super) fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.waiting.is_empty() && !self.is_held
+    }
+
+    pub(super) const fn is_untouched(&self) -> bool {
+        !self.is_used && !self.is_held
     }
 
     pub(super) const fn is_abort_delivered(&self) -> bool {
@@ -92,6 +101,7 @@ impl Signals {
 
     /// Takes back what has not been transmitted for a request that has ended.
     pub(super) fn orphan(&mut self, io: &mut Io) {
+        self.is_held = false;
         for (sequence, mut flight) in std::mem::take(&mut self.in_flight) {
             if io.node.withdraw(io.now, &flight.to, &flight.message.0) {
                 io.take(flight.message.1);

@@ -1,8 +1,10 @@
 //! The queue and the workers of one name (specification, 15.5).
 
 mod candidate;
+mod declining;
 mod failover;
 mod lookup;
+mod moving;
 mod task;
 
 use std::time::{Duration, Instant};
@@ -57,6 +59,12 @@ pub(super) struct Group {
     join_only: SortedSet<u64>,
     /// Waiting tasks that fail if there is no worker.
     impatient: SortedSet<CallId>,
+    /// The assigned tasks that wait for a slot at their worker, and could move.
+    stranded: SortedSet<CallId>,
+    /// Whether there are any, or a worker still has state because of them.
+    is_seeking: bool,
+    /// Gives this group its own order of the workers, so that independent dispatchers do not all begin with the same.
+    salt: u64,
     /// Whether the workers have changed since the keys were placed.
     is_unbalanced: bool,
     /// Since when this group has had an uninterrupted view of its workers.
@@ -88,6 +96,9 @@ impl Group {
             by_key: SortedSet::new(),
             join_only: SortedSet::new(),
             impatient: SortedSet::new(),
+            stranded: SortedSet::new(),
+            is_seeking: false,
+            salt: hash::score(u128::from_be_bytes(cx.io.node.instance().0) as u64, id.0),
             is_unbalanced: false,
             // A worker that has just left may hold keys.
             watching_since: cx.directory.departed_at(),
@@ -164,6 +175,7 @@ impl Group {
 
     /// Takes a task out of every set.
     fn dequeue(&mut self, id: CallId) {
+        self.set_stranded(id, false);
         self.set_position(id, Position::Parked);
         self.impatient.remove(&id);
         if let Some(task) = self.tasks.get_mut(&id)
@@ -193,7 +205,7 @@ impl Group {
             return Position::Parked;
         }
         let Some(key) = &task.key else {
-            return Position::Shared;
+            return self.shared_position(task);
         };
         let may_hold = |app: &AppId, worker: &Candidate| {
             worker.presence != candidate::Presence::Expired
@@ -214,7 +226,7 @@ impl Group {
             Some((app, true, _)) => Position::Joining(app.clone()),
             _ if task.is_join_only => Position::Parked,
             Some((app, _, worker)) if worker.offers => Position::Queued(app.clone()),
-            _ if task.placement.any_slot => Position::Shared,
+            _ if task.placement.any_slot => self.shared_position(task),
             _ => {
                 let eligible = self
                     .workers
@@ -250,6 +262,13 @@ impl Group {
                         include(&mut worker.queue, id, enters);
                     }
                 }
+                Position::Remaining(apps) => {
+                    for app in &apps {
+                        if let Some(worker) = self.workers.get_mut(app) {
+                            include(&mut worker.queue, id, enters);
+                        }
+                    }
+                }
                 Position::Assigned(app) => match self.workers.get_mut(&app) {
                     Some(worker) if enters => {
                         worker.acquire(id, task.key.as_ref());
@@ -276,9 +295,11 @@ impl Group {
     /// Sends what can be sent, and sets the timer.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
         self.expire(cx);
+        self.seek_slots(cx);
         while cx.directory.is_complete() {
             if std::mem::take(&mut self.is_unbalanced) {
                 self.rebalance();
+                self.review_declined(cx);
             }
             let Some((id, worker)) = self.next_join().or_else(|| self.next_start(cx)) else {
                 if self.join_ended(cx) {
@@ -293,16 +314,19 @@ impl Group {
             } else {
                 self.handle_departure(cx, &worker);
             }
+            // The worker may have no room left for a stranded job.
+            self.seek_slots(cx);
         }
         self.send_lookups(cx);
         self.warn_if_unoffered(cx.io);
         let settled_at =
-            Some(self.settled_at(cx)).filter(|at| !self.tickets.is_empty() && *at > cx.io.now);
+            Some(self.complete_at(cx)).filter(|at| !self.tickets.is_empty() && *at > cx.io.now);
         let deadlines = self
             .workers
             .values()
             .flat_map(|worker| self.deadlines(cx, worker));
         let next = deadlines
+            .chain(self.workers.values().map(|it| it.vacancy.deadline()))
             .chain([settled_at, self.warn_at.flatten()])
             .flatten()
             .min();
@@ -351,14 +375,17 @@ impl Group {
                 .queue
                 .first()
                 .into_iter()
-                .chain(self.shared.first())
+                .chain(self.shared.first().filter(|_| !worker.is_held))
                 .min()?;
             let task = self.tasks.get(id).filter(|task| task.ticket <= located)?;
             Some((
                 *id,
                 task.attempts.has(app, Attempt::Declined),
+                worker.is_full(),
                 worker.load,
                 worker.last_used,
+                // Two dispatchers with one key had better agree.
+                task.key.is_none().then_some(worker.rank),
                 app,
             ))
         });

@@ -85,6 +85,11 @@ impl Endpoint {
             hub.locate(&mut self.io, request, locate);
             return Ok(None);
         }
+        if let Some(ms) = locate.slot_free_ms.filter(|_| locate.keys.is_empty()) {
+            self.worker
+                .await_slot(&mut self.io, request, locate.name, ms);
+            return Ok(None);
+        }
         let located = self.worker.locate(&self.io, &request.from, locate);
         Ok(Some(encode(&located)))
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_link::{Answer, Event, LinkChange, Requested, Settlement, Tell, Token};
+use nacp_link::{Answer, Cause, Event, LinkChange, Requested, Settlement, Tell, Token};
 use nacp_proto::{AppId, Payload, RequestKind};
 
 use super::Endpoint;
@@ -102,6 +102,8 @@ impl Endpoint {
             Timer::StoreLinger => self.worker.flush(io),
             Timer::StoreRetry => self.worker.handle_store_retry(),
             Timer::Positions(handler) => self.worker.handle_positions_due(handler),
+            // The worker advances after any timer.
+            Timer::Vacancies => {}
             Timer::Readers(app) => self.handle_room(&app),
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
             Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),
@@ -259,6 +261,10 @@ impl Endpoint {
         self.with_dispatcher(|it, _| it.handle_link(change));
         self.announcer.announce(&mut self.io, &change.app);
         self.startup.update(&mut self.io);
+        if change.cause == Cause::Unregistered {
+            self.directory
+                .handle(&mut self.io, &change.app, directory::Input::Left);
+        }
         self.handle_member(&change.app);
     }
 
@@ -311,6 +317,11 @@ impl Endpoint {
             Some(Purpose::Locate(group, app)) => {
                 self.with_dispatcher(|it, parts| {
                     it.handle_located(parts, group, &app, &settlement)
+                });
+            }
+            Some(Purpose::Vacancy(group, app)) => {
+                self.with_dispatcher(|it, parts| {
+                    it.handle_vacancy(parts, group, &app, &settlement)
                 });
             }
             Some(Purpose::StreamPart(run)) => self

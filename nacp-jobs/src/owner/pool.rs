@@ -78,6 +78,13 @@ impl<T: Numbered> Pool<T> {
         self.queue.first().filter(|_| has_slot)
     }
 
+    /// Returns the number of slots that are neither in use nor waited for.
+    pub(crate) fn free(&self) -> usize {
+        self.limit
+            .unwrap_or(usize::MAX)
+            .saturating_sub(self.busy + self.queue.len())
+    }
+
     /// Returns the number of slots in use.
     pub(crate) const fn busy(&self) -> usize {
         self.busy

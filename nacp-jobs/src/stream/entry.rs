@@ -179,7 +179,10 @@ impl Entry {
             self.pair
                 .fail(StreamFailure::Job(Box::new(outcome.clone())));
         }
-        if matches!(outcome, Outcome::Unanswered(_)) {
+        if matches!(
+            outcome,
+            Outcome::Unanswered(_) | Outcome::TimedOutAfterRefusal(_)
+        ) {
             self.pair.send_cancel();
         }
     }

@@ -285,9 +285,15 @@ impl Job {
                 self.state,
                 State::Held | State::Paused | State::Quarantined | State::AwaitingHandler
             ),
+            is_movable: self.is_movable(),
             place: waits.then(|| self.place.max(1)),
             ..Status::default()
         }
+    }
+
+    /// Returns whether its caller may take it to another worker.
+    pub(super) fn is_movable(&self) -> bool {
+        self.key.is_none() && self.state == State::Queued
     }
 }
 

@@ -205,6 +205,17 @@ impl Slots {
         pools().filter_map(Pool::next).min().filter(|_| has_slot)
     }
 
+    /// Returns how many more jobs of a name would start at once, or `None` if it has no handler.
+    pub(super) fn free(&self, name: &str) -> Option<usize> {
+        let pool = |id| Some(&self.handlers.get(&id)?.pool);
+        let id = *self.registered.get(name)?;
+        let shared = self.sharing.slots_of(id).map_or(usize::MAX, |slots| {
+            let pools = self.sharing.handlers(slots).filter_map(pool);
+            slots.count.saturating_sub(pools.map(Pool::busy).sum())
+        });
+        Some(pool(id)?.free().min(shared))
+    }
+
     /// Returns the queue positions to publish now.
     pub(super) fn refresh_positions(&mut self, io: &mut Io, id: HandlerId) -> Vec<(JobId, u64)> {
         match self.handlers.get_mut(&id) {

@@ -1,8 +1,10 @@
 //! Fixed scenarios, for what random ones reach rarely or cannot judge exactly.
 
+mod balancing;
 mod clocks;
 mod dispatching;
 mod formats;
+mod outages;
 mod reservations;
 mod workers;
 
@@ -34,6 +36,7 @@ fn cluster(workers: usize) -> Scenario {
         slots: None,
         shares_slots: false,
         config,
+        has_backoff: false,
         max_latency: 1,
         max_write_time: 0,
         grace: 10_000,

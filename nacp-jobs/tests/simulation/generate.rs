@@ -12,6 +12,9 @@ use crate::scenario::{
 
 const FAILOVER_DELAY: u64 = 2000;
 
+/// The longest delay between two dials of the runtime.
+pub(crate) const MAX_BACKOFF: u64 = 4000;
+
 pub(crate) fn scenario(seed: u64) -> Scenario {
     let rng = &mut Rng::new(seed);
     let faults = match seed % 10 {
@@ -28,6 +31,10 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
         calls: Vec::new(),
         actions: Vec::new(),
     };
+    if matches!(seed % 20, 3 | 9) {
+        scenario.cluster.has_backoff = true;
+        scenario.cluster.config.failover_delay = Config::default().failover_delay;
+    }
     let (start, spread) = (rng.pick(&[300, 2500]), rng.pick(&[20, 500, 3000]));
     for index in 0..rng.range(2..=7) {
         let at = start + rng.range(0..=spread);
@@ -37,6 +44,58 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
         Faults::None | Faults::Poison | Faults::Rewind => {}
         Faults::Brief => add_brief_faults(rng, &mut scenario),
         Faults::Severe => add_severe_faults(rng, &mut scenario),
+    }
+    scenario.actions.sort_by_key(|(at, ..)| *at);
+    scenario
+}
+
+/// Returns callers that compete for few slots, with jobs that can move.
+pub(crate) fn contention(seed: u64) -> Scenario {
+    let rng = &mut Rng::new(seed);
+    let faults = rng.pick(&[Faults::None, Faults::Severe]);
+    let cluster = Cluster {
+        callers: &CALLERS,
+        workers: &WORKERS[..rng.pick(&[2, 3])],
+        stored: &[],
+        slots: Some(rng.pick(&[1, 1, 2])),
+        shares_slots: rng.one_in(4),
+        ..cluster(rng, faults)
+    };
+    let mut scenario = Scenario {
+        seed,
+        cluster,
+        faults,
+        works: Vec::new(),
+        calls: Vec::new(),
+        actions: Vec::new(),
+    };
+    for work in 0..rng.index(10) + 6 {
+        scenario.works.push(Work {
+            name: JOBS[usize::from(rng.one_in(6))],
+            steps: 1,
+            step_time: rng.pick(&[10, 300, 2000, 6000]),
+            quirk: rng.one_in(8).then_some(Quirk::DeclinesAlways),
+            ..Work::default()
+        });
+        let mut call = Call {
+            caller: rng.pick(&CALLERS),
+            work,
+            worker: rng.one_in(4).then(|| rng.pick(scenario.cluster.workers)),
+            ..Call::default()
+        };
+        call.placement.fails_if_declined = true;
+        let at = 500 + delay(rng);
+        if faults == Faults::None {
+            scenario
+                .actions
+                .push((at, call.caller, Action::Call(work, Command::Submit)));
+            scenario.calls.push(call);
+        } else {
+            add_call(rng, &mut scenario, call, at);
+        }
+    }
+    if faults == Faults::Severe {
+        add_severe_faults(rng, &mut scenario);
     }
     scenario.actions.sort_by_key(|(at, ..)| *at);
     scenario
@@ -77,6 +136,7 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
         slots: rng.pick(&[None, Some(1), Some(1), Some(2)]),
         shares_slots: false,
         config,
+        has_backoff: false,
         max_latency: rng.pick(&[1, 5, 20]),
         max_write_time: rng.pick(&[1, 10, 60]),
         grace: rng.pick(&[3000, 10_000]),
@@ -198,7 +258,10 @@ fn add_brief_faults(rng: &mut Rng, scenario: &mut Scenario) {
     let mut at = rng.pick(&scenario.actions).0;
     for _ in 0..rng.range(1..=3) {
         at += delay(rng);
-        let host = rng.pick(&scenario.cluster.hosts());
+        // With a backoff, no outage of a worker is sure to end within the failover delay.
+        let (mut hosts, has_backoff) = (scenario.cluster.hosts(), scenario.cluster.has_backoff);
+        hosts.retain(|host| !has_backoff || !WORKERS.contains(host));
+        let host = rng.pick(&hosts);
         let is_worker = WORKERS.contains(&host);
         let time = rng.range(1..=if is_worker { 400 } else { 9000 });
         let action = match rng.index(if is_worker { 6 } else { 4 }) {
@@ -218,7 +281,7 @@ fn add_brief_faults(rng: &mut Rng, scenario: &mut Scenario) {
             _ => Action::StallWrites { time },
         };
         scenario.actions.push((at, host, action));
-        at += time + FAILOVER_DELAY;
+        at += time + FAILOVER_DELAY + if has_backoff { MAX_BACKOFF } else { 0 };
     }
 }
 

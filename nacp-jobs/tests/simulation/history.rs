@@ -179,6 +179,7 @@ impl Reply {
             }
             Outcome::Response { payload, .. } => Self::Ok(run_of(payload).unwrap()),
             Outcome::Unanswered(reason) => Self::Unanswered(*reason),
+            Outcome::TimedOutAfterRefusal(_) => Self::Unanswered(Undelivered::Timeout),
             Outcome::NoWorker => Self::NoWorker,
             other => panic!("unknown outcome: {other:?}"),
         }

@@ -40,6 +40,11 @@ fn every_seed_keeps_the_invariants() {
     run_seeds(generate::scenario, RARE_SEEDS, coverage::SITUATIONS);
 }
 
+#[test]
+fn every_seed_balances_competing_callers() {
+    run_seeds(generate::contention, &[], &[]);
+}
+
 fn run_seeds(
     scenario: fn(u64) -> Scenario,
     rare_seeds: &[u64],

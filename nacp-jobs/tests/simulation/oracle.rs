@@ -3,6 +3,7 @@
 //! A violation panics with the rule, a colon, and the entry that breaks it.
 
 mod aborts;
+mod balancing;
 mod durability;
 mod failover;
 mod ordering;
@@ -22,11 +23,13 @@ pub(crate) fn check(scenario: &Scenario, history: &[Entry]) {
         oracle.check_durability(entry);
         oracle.check_aborts(entry);
         oracle.check_outcome(entry);
+        oracle.check_declined(entry);
     }
     for run in &oracle.runs {
         oracle.check_uniqueness(run);
         oracle.check_start_order(run);
         oracle.check_superseded(run);
+        oracle.check_waiting(run);
     }
     oracle.check_dispatching();
     oracle.check_streams();

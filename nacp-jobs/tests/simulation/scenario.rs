@@ -58,6 +58,8 @@ pub(crate) struct Cluster {
     /// Whether the names of a worker share those slots.
     pub(crate) shares_slots: bool,
     pub(crate) config: Config,
+    /// Whether hosts redial with the default backoff of the runtime, instead of within 250 ms.
+    pub(crate) has_backoff: bool,
     pub(crate) max_latency: u64,
     /// The bytes per millisecond of each worker's connections.
     pub(crate) bandwidth: Option<u64>,
@@ -132,6 +134,7 @@ pub(crate) struct Work {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Quirk {
     DeclinesOnce,
+    DeclinesAlways,
     IgnoresInterrupts,
     RespondsEarly,
     /// Returns a result that no disk takes.

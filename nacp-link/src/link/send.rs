@@ -204,10 +204,15 @@ impl Link {
     pub(crate) fn abandon_with_notice(&mut self, id: &MessageId, out: &mut Out) {
         let may_be_running = !self.outbound.is_unsent(id);
         self.abandon(id, out);
-        if may_be_running
-            && self.cx.session.supports(WireLevel::NOTICES)
-            && self.calls.queue_abandoned(id)
-        {
+        if may_be_running {
+            self.notify_abandoned(id, out);
+        }
+    }
+
+    /// Names a request in the next notice.
+    pub(crate) fn notify_abandoned(&mut self, id: &MessageId, out: &mut Out) {
+        if self.cx.session.supports(WireLevel::NOTICES) && self.calls.queue_abandoned(id) {
+            out.touch(self.cx.key);
             self.send_abandoned(out);
         }
     }

@@ -96,6 +96,12 @@ impl Node {
         self.with_link(now, to, |link, out| link.abandon_with_notice(id, out));
     }
 
+    /// Asks a worker to refuse a job without a key that still waits for a slot (specification, 8.4.6). The request stays open,
+    /// and only its response shows whether the job has run.
+    pub fn recall_job(&mut self, now: Instant, to: &AppId, id: &MessageId) {
+        self.with_link(now, to, |link, out| link.notify_abandoned(id, out));
+    }
+
     fn with_link(&mut self, now: Instant, to: &AppId, change: impl FnOnce(&mut Link, &mut Out)) {
         self.out.set_now(now);
         if let Some((_, link)) = self.links.find_mut(to) {

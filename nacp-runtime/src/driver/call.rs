@@ -156,6 +156,9 @@ impl Call {
                 Some((worker, _)) => RequestError::unanswered(&worker, reason),
                 None => reason.into(),
             }),
+            Some(Outcome::TimedOutAfterRefusal(refusal)) => Err(
+                RequestError::TimedOutAfterRefusal(crate::Rejection::of(*refusal)),
+            ),
             Some(Outcome::NoWorker) => Err(RequestError::NoWorker),
             Some(_) | None => Err(RequestError::Undelivered(Undelivered::Discarded)),
         }

@@ -61,6 +61,11 @@ pub enum RequestError {
     /// replaced. The job was not run again.
     #[error("expired: {0}")]
     Expired(Rejection),
+    /// The timeout of a load-balanced request expired, and this was its last refusal. A later attempt may still be handled.
+    ///
+    /// As for [`TimedOut`](Self::TimedOut), [`undelivered`](Self::undelivered) is `Timeout`, and [`rejection`](Self::rejection) is `None`.
+    #[error("the request timed out; its last refusal was: {0}")]
+    TimedOutAfterRefusal(Rejection),
 }
 
 /// An error response. It displays as its message, or as its reason code if it has no message.
@@ -98,6 +103,7 @@ impl RequestError {
             | Self::NoWorker
             | Self::UnknownApp(_)
             | Self::TimedOut
+            | Self::TimedOutAfterRefusal(_)
             | Self::Gone(_)
             | Self::Undelivered(_)
             | Self::Decode(_) => None,
@@ -118,7 +124,7 @@ impl RequestError {
     pub const fn undelivered(&self) -> Option<Undelivered> {
         match self {
             Self::UnknownApp(_) => Some(Undelivered::NoRoute),
-            Self::TimedOut => Some(Undelivered::Timeout),
+            Self::TimedOut | Self::TimedOutAfterRefusal(_) => Some(Undelivered::Timeout),
             Self::Gone(reason) | Self::Undelivered(reason) => Some(*reason),
             Self::App(_)
             | Self::Encode(_)

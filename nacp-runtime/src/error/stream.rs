@@ -56,6 +56,9 @@ impl StreamError {
                     outcome, payload, ..
                 } => response_result(outcome, payload).map_or_else(Self::Job, |_| Self::Closed),
                 Outcome::Unanswered(reason) => Self::Job(reason.into()),
+                Outcome::TimedOutAfterRefusal(refusal) => Self::Job(
+                    RequestError::TimedOutAfterRefusal(crate::Rejection::of(*refusal)),
+                ),
                 Outcome::NoWorker | _ => Self::Job(RequestError::NoWorker),
             },
             StreamFailure::Undelivered(reason) => Self::Job(reason.into()),

@@ -116,7 +116,10 @@ impl Inbox {
         let mut status = self.status.lock();
         status.is_accepted |=
             matches!(&outcome, Outcome::Response { outcome, .. } if outcome.is_ok());
-        status.is_unanswered = matches!(outcome, Outcome::Unanswered(_));
+        status.is_unanswered = matches!(
+            outcome,
+            Outcome::Unanswered(_) | Outcome::TimedOutAfterRefusal(_)
+        );
         (status.state, status.outcome) = (JobState::Ended, Some(outcome));
         [self.items.end(()), self.parts.end(())]
     }

@@ -5,6 +5,7 @@ use std::time::Instant;
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
+use super::moving::Vacancy;
 use crate::ids::CallId;
 use crate::io::Outstanding;
 use crate::sorted::SortedSet;
@@ -30,6 +31,8 @@ pub(super) struct Lookup {
 pub(super) struct Candidate {
     pub(super) hash: u64,
     pub(super) presence: Presence,
+    /// When the group first saw it.
+    pub(super) known_since: Option<Instant>,
     pub(super) via_gateway: bool,
     pub(super) has_unregistered: bool,
     /// Whether it declares the name, or did when it was last reachable.
@@ -41,6 +44,13 @@ pub(super) struct Candidate {
     pub(super) keys: HashMap<Text, usize>,
     /// Breaks ties between equal loads in turn.
     pub(super) last_used: u64,
+    /// Its place in the first turn, which differs between dispatchers.
+    pub(super) rank: u64,
+    /// How many of its calls wait there for a slot.
+    pub(super) stranded: usize,
+    pub(super) vacancy: Vacancy,
+    /// Whether the shared queue passes it over, until older work that is stranded has had its chance.
+    pub(super) is_held: bool,
     /// The waiting calls that must go to this worker.
     pub(super) queue: SortedSet<CallId>,
     /// Whether its link has no capacity.

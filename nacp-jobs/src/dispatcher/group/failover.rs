@@ -9,12 +9,21 @@ use super::candidate::{Candidate, Presence};
 use super::task::Attempt;
 use super::{Context, Group, hash};
 use crate::caller::Note;
+use crate::config::DEFAULT_FAILOVER_DELAY;
+use crate::directory::RETURN_TIME;
 use crate::effect::Outcome;
 use crate::ids::CallId;
 use crate::io::{Io, after};
 
 /// A worker has at least so long to respond to a lookup, however short the failover delay is.
 const MIN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Context<'_> {
+    /// Returns whether to wait for a backoff that is only a possibility. Whoever shortens the failover delay prefers speed.
+    fn is_patient(&self) -> bool {
+        self.config.failover_delay >= DEFAULT_FAILOVER_DELAY
+    }
+}
 
 impl Group {
     pub(in crate::dispatcher) fn handle_member(&mut self, cx: &mut Context<'_>, app: &AppId) {
@@ -35,6 +44,8 @@ impl Group {
         }
         let new = || Candidate {
             hash: hash::of(app.as_str()),
+            rank: hash::score(self.salt, hash::of(app.as_str())),
+            known_since: Some(cx.io.now),
             ..Candidate::default()
         };
         let worker = self.workers.entry(app.clone()).or_insert_with(new);
@@ -67,6 +78,7 @@ impl Group {
         if let Some(lookup) = worker.lookup.take() {
             cx.io.abandon(app, &lookup.request);
         }
+        worker.vacancy.forget(cx.io, app);
         for id in worker.assigned.clone() {
             if cx.caller.withdraw(cx.io, id) {
                 self.enqueue(cx, id);
@@ -101,8 +113,28 @@ impl Group {
             .asked_at
             .filter(|_| !worker.is_silent)
             .map(|at| after(at, delay.max(MIN_LOOKUP_TIMEOUT)));
-        let [expires, silent] = [expires, silent].map(|at| Some(at?.max(self.settled_at(cx))));
+        let [expires, silent] =
+            [expires, silent].map(|at| Some(at?.max(self.awaited_until(cx, worker))));
         [expires, silent, worker.retry_at]
+    }
+
+    /// Returns when a worker has had time to appear. One that has shared an outage with this app may still be in its backoff.
+    fn awaited_until(&self, cx: &Context<'_>, worker: &Candidate) -> Instant {
+        let reconnected_at = cx.directory.reconnected_at();
+        let may_be_redialling = worker.known_since < Some(reconnected_at)
+            && (worker.via_gateway || (!worker.has_unregistered && cx.is_patient()));
+        match may_be_redialling {
+            true => self.settled_at(cx).max(after(reconnected_at, RETURN_TIME)),
+            false => self.settled_at(cx),
+        }
+    }
+
+    /// Returns when the workers that this group has never seen have had time to appear.
+    pub(super) fn complete_at(&self, cx: &Context<'_>) -> Instant {
+        let returning = cx.directory.returning_until().filter(|_| cx.is_patient());
+        returning
+            .into_iter()
+            .fold(self.settled_at(cx), Instant::max)
     }
 
     pub(super) fn expire(&mut self, cx: &mut Context<'_>) {
@@ -209,10 +241,15 @@ impl Group {
             }
             (Note::Declined, app) => {
                 if let Some(app) = app {
-                    task.attempts.add(&app, Attempt::Declined);
+                    let refusal = cx.caller.last_refusal(id);
+                    task.attempts
+                        .add_declined(app, refusal.filter(|_| task.placement.fails_if_declined));
                 }
                 self.enqueue(cx, id);
+                self.fail_if_declined(cx, id);
             }
+            (Note::Queued, _) => self.set_stranded(id, cx.caller.is_movable(id)),
+            (Note::Reclaimed, _) => self.handle_reclaimed(cx, id),
             (Note::Unavailable, Some(app)) => {
                 self.mark_unavailable(cx.io, &app);
                 self.enqueue(cx, id);

@@ -15,7 +15,7 @@ use crate::wire::{self, Holding, Locate, Located};
 impl Group {
     /// Returns the last ticket that every worker which may hold a key has answered.
     pub(super) fn located(&self, cx: &Context<'_>) -> u64 {
-        if self.tickets.is_empty() || cx.io.now < self.settled_at(cx) {
+        if self.tickets.is_empty() || cx.io.now < self.complete_at(cx) {
             return 0;
         }
         let awaited = self.workers.values().filter(|worker| worker.is_awaited());
@@ -65,6 +65,7 @@ impl Group {
             let payload = wire::encode(&Locate {
                 name: self.name.clone(),
                 keys,
+                slot_free_ms: None,
             });
             match cx.io.call(
                 Purpose::Locate(self.id, app.clone()),
@@ -157,7 +158,7 @@ impl Group {
 const PROBE_INTERVAL: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// Returns `None` if the lookup is to be repeated. A worker that does not know the request holds no key.
-fn read(settlement: &Settlement) -> Option<Located> {
+pub(super) fn read(settlement: &Settlement) -> Option<Located> {
     let Settlement::Answered(answered) = settlement else {
         return None;
     };
@@ -167,6 +168,7 @@ fn read(settlement: &Settlement) -> Option<Located> {
         (!is_overloaded).then(|| Located {
             is_accepting: true,
             jobs: Vec::new(),
+            free: None,
         })
     })
 }

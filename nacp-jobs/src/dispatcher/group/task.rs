@@ -1,10 +1,11 @@
 //! A dispatched call, as its group sees it.
 
+use nacp_link::Answer;
 use nacp_proto::{AppId, Text};
 
 use crate::submission::Placement;
 
-/// Where a task is. Each variant corresponds to one set of the group or of a worker.
+/// Where a task is. Each variant corresponds to a set of the group or of its workers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Position {
     /// In no set: backing off, or without an eligible worker for its key.
@@ -14,6 +15,8 @@ pub(super) enum Position {
     Shared,
     /// Waiting for a slot of this worker.
     Queued(AppId),
+    /// Waiting in the queue of each worker that has not declined it, so that it holds up nothing at the others.
+    Remaining(Box<[AppId]>),
     /// To be sent to this worker without a slot, because it has the job.
     Joining(AppId),
     Assigned(AppId),
@@ -33,6 +36,8 @@ pub(super) struct Task {
     pub(super) backoffs: u32,
     pub(super) is_backing_off: bool,
     pub(super) losses: u32,
+    /// How often it has been taken out of a worker's queue.
+    pub(super) moves: u8,
     /// Whether it may only join a job, because it was aborted or has expired.
     pub(super) is_join_only: bool,
 }
@@ -40,6 +45,11 @@ pub(super) struct Task {
 impl Task {
     pub(super) const fn may_repeat(&self) -> bool {
         self.placement.is_idempotent || self.key.is_some()
+    }
+
+    /// Returns whether a worker has declined it, and it ends if the others do.
+    pub(super) fn is_failing(&self) -> bool {
+        self.attempts.refusal().is_some()
     }
 
     pub(super) const fn worker(&self) -> Option<&AppId> {
@@ -62,28 +72,37 @@ pub(super) enum Attempt {
     Expired,
 }
 
-/// The earlier attempts that still affect a task.
+/// The earlier attempts that still affect a task, each with the refusal that the task may fail with.
 #[derive(Debug, Default)]
-pub(super) struct Attempts(Vec<(AppId, Attempt)>);
+pub(super) struct Attempts(Vec<(AppId, Attempt, Option<Box<Answer>>)>);
 
 impl Attempts {
     pub(super) fn has(&self, worker: &AppId, attempt: Attempt) -> bool {
         self.0
             .iter()
-            .any(|(app, found)| *found == attempt && app == worker)
+            .any(|(app, found, _)| *found == attempt && app == worker)
     }
 
     pub(super) fn add(&mut self, worker: &AppId, attempt: Attempt) {
         if !self.has(worker, attempt) {
-            self.0.push((worker.clone(), attempt));
+            self.0.push((worker.clone(), attempt, None));
         }
+    }
+
+    pub(super) fn add_declined(&mut self, worker: AppId, refusal: Option<Answer>) {
+        self.0
+            .push((worker, Attempt::Declined, refusal.map(Box::new)));
+    }
+
+    pub(super) fn refusal(&self) -> Option<&Answer> {
+        self.0.iter().rev().find_map(|(.., it)| it.as_deref())
     }
 
     /// Removes the attempts of one kind, and returns their workers.
     pub(super) fn take(&mut self, attempt: Attempt) -> Vec<AppId> {
         self.0
-            .extract_if(.., |(_, found)| *found == attempt)
-            .map(|(app, _)| app)
+            .extract_if(.., |(_, found, _)| *found == attempt)
+            .map(|(app, ..)| app)
             .collect()
     }
 }

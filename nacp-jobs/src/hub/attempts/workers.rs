@@ -39,6 +39,8 @@ pub(in crate::hub) struct Worker {
     heard_at: u64,
     pub(in crate::hub) asked_at: Option<u64>,
     pub(in crate::hub) was_unreachable: bool,
+    /// Whether the hub has been without a gateway since that response.
+    pub(in crate::hub) was_cut_off: bool,
     pub(in crate::hub) lease: Option<Outstanding>,
     pub(in crate::hub) wants_list: bool,
     /// Whether a timer will make the hub list its attempts again.
@@ -67,6 +69,7 @@ impl Worker {
 
     /// Notes a response to `NApp.lease`. Returns for how long the worker was out of contact, if it was.
     pub(in crate::hub) fn note_response(&mut self, now: u64) -> u64 {
+        self.was_cut_off = false;
         let is_late = self.asked_at.take().is_some_and(|at| now - at > STALL);
         let heard_at = std::mem::replace(&mut self.heard_at, now);
         self.silent_ticks = 0;

@@ -4,7 +4,7 @@ use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::{AppId, Text};
 
 use super::{Listing, Placement};
-use crate::directory::Directory;
+use crate::directory::{Directory, RETURN_TIME};
 use crate::failure::Failure;
 use crate::hub::attempts::Kind;
 use crate::hub::config::TICKS;
@@ -130,6 +130,17 @@ impl Placement {
             }
         }
         let is_excused = worker.via_gateway && directory.is_cut_off(true);
+        worker.was_cut_off |= is_excused;
+        // A short lease must not end while the worker may still be in the backoff that its gateway's outage has caused.
+        let returning_until = match worker.was_cut_off {
+            true => Some(directory.reconnected_at() + RETURN_TIME),
+            false => directory
+                .returning_until()
+                .filter(|_| worker.kind.is_none()),
+        };
+        if worker.silent_ticks == TICKS && !is_excused && Some(io.now) < returning_until {
+            return false;
+        }
         worker.silent_ticks = if is_excused {
             0
         } else {

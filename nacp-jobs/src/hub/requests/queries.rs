@@ -236,7 +236,7 @@ pub(super) fn locate(
     io: &mut Io,
     ledger: &Ledger,
     app: &AppId,
-    Locate { name, keys }: &Locate,
+    Locate { name, keys, .. }: &Locate,
     request: &RunningId,
 ) -> Result<(), Unread> {
     let (mut jobs, mut unread) = (Vec::new(), Vec::new());
@@ -263,7 +263,11 @@ pub(super) fn locate(
     let is_accepting = ledger.check_store().is_ok();
     io.respond(
         request,
-        Answer::ok(wire::encode(&Located { is_accepting, jobs })),
+        Answer::ok(wire::encode(&Located {
+            is_accepting,
+            jobs,
+            free: None,
+        })),
     );
     Ok(())
 }

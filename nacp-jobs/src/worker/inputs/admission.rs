@@ -241,8 +241,21 @@ impl Worker {
         id
     }
 
+    /// Handles an `NApp.locate` that asks for free slots.
+    pub(crate) fn await_slot(&mut self, io: &mut Io, request: &Requested, name: Text, ms: u32) {
+        let free = self.slots.free(&name).filter(|_| !self.is_draining());
+        let wait = Duration::from_millis(ms.into());
+        self.vacancies
+            .handle_request(io, &request.running, name, wait, free);
+    }
+
     /// Responds to `NApp.locate`.
-    pub(crate) fn locate(&self, io: &Io, app: &AppId, Locate { name, keys }: Locate) -> Located {
+    pub(crate) fn locate(
+        &self,
+        io: &Io,
+        app: &AppId,
+        Locate { name, keys, .. }: Locate,
+    ) -> Located {
         let holding = |key| {
             let key = access::scoped(io, app, name.clone(), key);
             if !self.may(io, app, JobAction::Watch, &key) {
@@ -260,6 +273,7 @@ impl Worker {
                 .take(wire::MAX_LOCATE)
                 .map(holding)
                 .collect(),
+            free: None,
         }
     }
 }

@@ -39,7 +39,7 @@ impl Worker {
         self.cancel_unkeyed(io, id, Undelivered::Discarded);
     }
 
-    /// Handles the end of a request's link. Returns `false` if the request is not for a job.
+    /// Handles the end of a request's link. Returns `false` if the request is for neither a job nor a slot.
     pub(crate) fn handle_cancelled(
         &mut self,
         io: &mut Io,
@@ -47,7 +47,7 @@ impl Worker {
         reason: Undelivered,
     ) -> bool {
         let Some((reader, id)) = self.readers.find(request) else {
-            return false;
+            return self.vacancies.dismiss(io, request);
         };
         self.readers.detach(reader, reason);
         self.cancel_unkeyed(io, id, reason);

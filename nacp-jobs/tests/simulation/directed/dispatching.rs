@@ -42,6 +42,8 @@ fn a_retry_without_a_key_moves_at_once_if_its_worker_has_gone() {
                 ..dispatched()
             },
         );
+        // The first attempt must go to the first worker.
+        scenario.at(0, WORKERS[1], isolate(200));
         scenario.at(1000, WORKER, fault);
         let world = scenario.run();
         assert_eq!(world.starts(), [(WORKER, 0), (WORKERS[1], 0)]);

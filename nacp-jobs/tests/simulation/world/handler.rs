@@ -42,6 +42,7 @@ fn program(work: &Work, first_step: u64, earlier_runs: usize) -> VecDeque<Operat
         Some(Quirk::DeclinesOnce) if earlier_runs == 0 => {
             return [Operation::Compute, Operation::Return(End::Declined)].into();
         }
+        Some(Quirk::DeclinesAlways) => return [Operation::Return(End::Declined)].into(),
         Some(Quirk::Poison) => return [Operation::Compute, Operation::Crash].into(),
         _ => {}
     }

@@ -1,6 +1,6 @@
 //! Ordered connections that delay, stall and break.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nacp_link::{DialId, Origin, PeerId, Source, Transmit};
 use nacp_proto::{Accepted, AppId, Body, Decoded, Encoded, Inbound, Message, RequestKind};
@@ -9,6 +9,7 @@ use serde::Deserialize;
 use super::calls::call_of;
 use super::process::{Input, Process};
 use super::{Env, known_key};
+use crate::generate::MAX_BACKOFF;
 use crate::history::Fact;
 use crate::scenario::{Host, WORKERS, app_of};
 
@@ -19,6 +20,8 @@ pub(super) struct Network {
     pub(super) listening: BTreeSet<Host>,
     /// A host, the peer that it cannot reach (`None` for all), and until when.
     partitions: Vec<(Host, Option<Host>, u64)>,
+    /// The longest delay before the next dial of a host to a target.
+    backoffs: BTreeMap<(Host, Host), u64>,
 }
 
 #[derive(Default)]
@@ -72,6 +75,7 @@ impl Env {
     /// Closes the sockets of a process that has ended. Its last messages may be lost.
     pub(super) fn close_sockets(&mut self, host: Host) {
         self.network.listening.remove(host);
+        self.network.backoffs.retain(|(from, _), _| *from != host);
         for socket in 0..self.network.sockets.len() {
             if self.network.sockets[socket].host == host && !self.network.sockets[socket].is_closed
             {
@@ -92,7 +96,14 @@ impl Env {
     }
 
     fn redial(&mut self, host: Host, target: Host) {
-        let delay = self.rng.range(10..=250);
+        let delay = if self.scenario.cluster.has_backoff {
+            let longest = self.network.backoffs.entry((host, target)).or_insert(100);
+            let delay = self.rng.range(1..=*longest);
+            *longest = MAX_BACKOFF.min(*longest * 2);
+            delay
+        } else {
+            self.rng.range(10..=250)
+        };
         self.wake(delay, host, Input::Dial(target));
     }
 
@@ -172,6 +183,7 @@ impl Process {
         if !env.is_reachable(self.host, target) {
             return node.handle_dial_failed(env.now(), dial);
         }
+        env.network.backoffs.remove(&(self.host, target));
         let peer = node.handle_connected(env.now(), Origin::Dialled(dial));
         self.sockets.insert(peer, env.network.sockets.len());
         let ends = [(self.host, Some(peer)), (target, None)];

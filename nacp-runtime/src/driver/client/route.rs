@@ -38,6 +38,15 @@ impl Route {
         }
     }
 
+    /// Creates a route to any app that has the handler, on which a request fails once all of them have refused it.
+    pub fn service(driver: Arc<Driver>) -> Self {
+        let to = Ok(driver.app_id().clone());
+        Self {
+            balancer: Some(&SERVICE_BALANCER),
+            ..Self::named(driver, to)
+        }
+    }
+
     /// Creates a route to an app. Unlike [`new`](Self::new), it does not link the load balancer into the program.
     pub fn named(driver: Arc<Driver>, to: Result<AppId, AppIdError>) -> Self {
         Self {
@@ -91,3 +100,19 @@ static BALANCER: Balancer = Balancer {
         Box::pin(driver.dispatch(submission, placement).into_result())
     },
 };
+
+static SERVICE_BALANCER: Balancer = Balancer {
+    submit: dispatch_to_service,
+    call: |driver, submission, placement| {
+        Box::pin(dispatch_to_service(driver, submission, placement).into_result())
+    },
+};
+
+fn dispatch_to_service(
+    driver: &Arc<Driver>,
+    submission: Submission,
+    mut placement: Placement,
+) -> Call {
+    placement.fails_if_declined = true;
+    driver.dispatch(submission, placement)
+}
