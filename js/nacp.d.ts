@@ -39,6 +39,8 @@ export interface Context<P = unknown, C = any> {
    * `deadline`, or `dropped` when the caller drops its call of an ability. The handler is not stopped, and its response is still sent.
    */
   readonly givenUp: AbortSignal;
+  /** Fires when `NApp.drain` is called, with the `reason.kind` `draining`. The handler is not stopped, but one without an end should return. */
+  readonly draining: AbortSignal;
   /** When the caller's `timeout` expires, comparable with `Date.now()`. */
   readonly deadline?: number;
   /** The values that callers send with `Job.signal`. */
@@ -232,8 +234,20 @@ export interface ConnectOptions {
    * Node only, with the package `ws`. Headers for each WebSocket handshake with this target, including reconnects: at most 64, and 16 KiB.
    * Like a credential, they are sent only over `wss://` or loopback. `Host`, `Connection`, `Upgrade`, `Sec-WebSocket-*`,
    * `Content-Length`, `Transfer-Encoding` and `Expect` are reserved. Invalid headers reject with a `TypeError`.
+   * A function is called before each dial, as for `Options.auth`.
    */
-  httpHeaders?: Record<string, string>;
+  httpHeaders?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>);
+  /**
+   * Stays connected until `disconnect` or `close`, even if the peer refuses. `connect` resolves at once if the target names its app, and
+   * otherwise when an app has answered.
+   *
+   * Calls, jobs, streams and subscribes wait for the peer, and are sent again if they provably never started, which changes a job's `id`.
+   * Each waits for its `timeout`, or else for `grace`, and then rejects with `unreachable`, or with the last refusal of a peer that is online.
+   * Beyond `queueMaxCount` or `queueMaxBytes` it rejects with `limit-reached`. Only its `timeout` limits a keyed job.
+   *
+   * If the target is a gateway, or has not been online yet, the same holds for the links from `reach`.
+   */
+  forever?: boolean;
 }
 
 export interface JoinOptions {
@@ -378,7 +392,10 @@ export interface Options<Api = unknown> {
   limits?: Limits;
   abilities?: AbilityHandlers<Api>;
   jobs?: JobHandlers<Api>;
-  /** The credential for apps that are dialled by name. It is sent only over `wss://`, `tls://` or loopback. */
+  /**
+   * The credential for apps that are dialled by name. It is sent only over `wss://`, `tls://` or loopback. A function, which may be async,
+   * is called before each dial. Its time counts towards that dial's limit of at most 10 s. If it throws, the dial fails and is retried.
+   */
   auth?: unknown;
   /** Node only. Applies to `tls://` and `wss://`. Each dial reads the object again; a listener reads it once. */
   tls?: Tls;
@@ -444,8 +461,14 @@ export class NApp<Api = unknown> {
   /**
    * Opens a link to an app through the connected gateways, and restores it until `disconnect`. Waits for the app to appear for at most
    * `timeout` (`connectTimeout` by default), and then rejects, with `no-route` if no gateway knows it.
+   * With a `forever` gateway and no `timeout`, it resolves at once, and the requests wait instead.
    */
   reach<Peer = unknown>(app: string, options?: { timeout?: number }): Promise<LinkTo<Peer>>;
+  /**
+   * Sends a heartbeat on each connection, which must be answered within 2 s, or `ackTimeout` during a transfer, and skips the backoff of
+   * those that are lost or refused. A page calls this itself when it becomes visible or goes online.
+   */
+  networkChanged(): void;
   /** Node only. Listens on `HOST:PORT`, `tls://HOST:PORT` or `ws://HOST:PORT`, and resolves with the address. Port 0 picks a free port. */
   listen(address: string): Promise<string>;
   /** Sends an event to the apps that have subscribed to its name. It confirms nothing: a full queue drops it, with the warning `notify-dropped`. */
@@ -453,6 +476,7 @@ export class NApp<Api = unknown> {
   /**
    * Shuts down gracefully: refuses new work, interrupts a hub's jobs and hands them back, waits for all other handlers, and calls
    * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default).
+   * Within that time it also waits until its responses are acknowledged, except by a peer that has been offline for 15 s.
    *
    * With `finishWithin`, a hub's running jobs first get that long to finish without an interruption, and `timeout` counts from then.
    * Jobs that have not started are handed back at once. Another call without the option ends the wait.
@@ -478,6 +502,8 @@ export class Link {
   readonly resumed?: boolean;
   /** Outgoing messages that are queued or await an ACK, including responses. */
   readonly waiting: number;
+  /** Why the latest attempt to reconnect, or to reach a `forever` peer, failed. It is `undefined` while the link is online. */
+  readonly connectionError?: Error & { reason?: string };
   /** The round-trip time of the latest heartbeat. */
   readonly roundTrip?: number;
   readonly decl: Decl;

@@ -5,6 +5,7 @@ import { normalizeAddress } from "./src/transport/address.js";
 import { Throttle, Unregistered } from "./src/transport/admission.js";
 import { call } from "./src/base/callback.js";
 import { decode, encodeMessage } from "./src/wire/cbor.js";
+import { MessageClock } from "./src/base/clock.js";
 import { DedupWindow } from "./src/base/collections.js";
 import { Dialler } from "./src/routing/dialler.js";
 import { RequestError } from "./src/base/error.js";
@@ -14,6 +15,7 @@ import { Ledger } from "./src/streams/ledger.js";
 import { PROTOCOL, resolveLimits } from "./src/base/limits.js";
 import { Link } from "./src/link/link.js";
 import { Memory } from "./src/base/memory.js";
+import { watchPage } from "./src/transport/page.js";
 import { accept } from "./src/routing/registering.js";
 import { Router } from "./src/routing/router.js";
 import { checkProxy, dial, listen } from "./src/transport/sockets.js";
@@ -49,11 +51,13 @@ export class NApp {
   #links = new Map();
   #dialler = new Dialler(this);
   #servers = [];
+  #unwatchPage;
   #isAnnouncing = false;
   /** Another at each start: by it the others know that this app has forgotten everything. */
   #instance = this.random(16);
 
   handlers;
+  clock = new MessageClock();
   router = new Router(this);
   throttle = new Throttle();
   /** Who waits for a link to change. */
@@ -118,7 +122,7 @@ export class NApp {
       this.#isAnnouncing = false;
       // A peer that misses this receives the declaration with the next register.
       for (const link of this.#links.values()) {
-        if (link.peer.wire >= 2 && !link.via) link.request("NApp.declare", this.decl).catch(() => {});
+        if (link.peer.wire >= 2 && !link.via) link.requestOnce("NApp.declare", this.decl).catch(() => {});
       }
     });
   }
@@ -130,17 +134,29 @@ export class NApp {
 
   /** Gets an app online, and keeps it so: `[APP@]ADDRESS`. Resolves with its `Link`. */
   connect(target, options) {
+    if (!this.isClosed) this.#unwatchPage ??= watchPage(() => this.networkChanged());
     return this.#dialler.connect(target, options).catch(rejectCooperatively);
   }
 
   /** Gets an app online through the connected gateways, and keeps it so. Resolves with its `Link`. */
-  async reach(app, { timeout = this.options.connectTimeout } = {}) {
+  async reach(app, { timeout } = {}) {
     if (!app || app === "*" || !fits(app, PROTOCOL.maxNameBytes)) {
       throw new RangeError(`app id must be a string of 1 to ${PROTOCOL.maxNameBytes} bytes, other than \`*\``);
     }
     if (app === this.app) throw new RequestError("self-addressed");
     if (this.isClosed) return rejectCooperatively(new RequestError("terminated"));
-    return this.router.reach(app, Math.min(timeout, MAX_TIMER)).catch(rejectCooperatively);
+    if (timeout === undefined && this.#dialler.foreverGateways.length > 0) {
+      while (this.#links.get(app)?.isLeaving) await new Promise((resolve) => this.waiting.add(resolve));
+      return this.isClosed ? rejectCooperatively(new RequestError("terminated")) : this.router.want(app);
+    }
+    return this.router.reach(app, Math.min(timeout ?? this.options.connectTimeout, MAX_TIMER)).catch(rejectCooperatively);
+  }
+
+  /** Checks the connections, and skips the backoff of those that are lost. */
+  networkChanged() {
+    for (const link of this.#links.values()) if (link.isDirect) link.challenge();
+    this.#dialler.skipBackoff();
+    this.router.skipBackoff();
   }
 
   /** Lets others connect, under Node. Resolves with the address. */
@@ -165,14 +181,21 @@ export class NApp {
   /** Finishes or hands over the current work, and closes the app. Resolves with `false` if the timeout cut that short. */
   async drain({ timeout = DRAIN_TIMEOUT, finishWithin = 0 } = {}) {
     if (finishWithin > 0) await within(finishWithin, this.handlers.finish());
-    const isDrained = await within(timeout, this.handlers.drain());
+    const isDrained = await within(timeout, this.#finishAndDeliver());
     await this.close();
     return isDrained;
+  }
+
+  async #finishAndDeliver() {
+    const isFinished = await this.handlers.drain();
+    if (isFinished) await Promise.all(Array.from(this.#links.values(), (link) => link.deliver()));
+    return isFinished;
   }
 
   /** Ends the app: says goodbye to all others. */
   async close() {
     this.isClosed = true;
+    this.#unwatchPage?.();
     const reportDiscarded = this.handlers.close();
     for (const server of this.#servers) server.close();
     for (const channel of this.handshakes) channel.close();
@@ -220,7 +243,7 @@ export class NApp {
     const [, a, b, c, d, e] = /(.{8})(.{4}).(.{3})(.{4})(.{12})/.exec(this.random(16));
     const id = `${a}-${b}-8${c}-a${d.slice(1)}-${e}`;
     const v = { major: 2, minor: 1 };
-    return { v, type, id, from: this.app, to, t: Date.now(), payload, meta };
+    return { v, type, id, from: this.app, to, t: this.clock.now(), payload, meta };
   }
 
   get decl() {
@@ -268,6 +291,16 @@ export class NApp {
   /** Whether the link is restored whenever it is lost, directly or through a gateway. */
   keeps(link) {
     return this.redials(link) || this.router.wants(link);
+  }
+
+  /** Whether the option `forever` covers the link. */
+  waitsFor(link) {
+    return !this.isClosed && (this.#dialler.isForever(link) || (this.router.wants(link) && this.#dialler.foreverGateways.length > 0));
+  }
+
+  connectionError(link) {
+    const gateways = this.router.wants(link) ? this.#dialler.foreverGateways : [];
+    return this.#dialler.lastError(link) ?? this.router.lastError(link) ?? gateways.map((gateway) => this.#dialler.lastError(gateway)).find(Boolean);
   }
 
   /** The link will not be restored. Stops the attempts of the hubs that were reached only by it. */

@@ -8,6 +8,8 @@ import fc from "fast-check";
 
 import { crowdPlans } from "./simulation/crowd-plan.js";
 import { CrowdWorld } from "./simulation/crowd-world.js";
+import { deployPlans } from "./simulation/deploy-plan.js";
+import { DeployWorld } from "./simulation/deploy-world.js";
 import { plans } from "./simulation/plan.js";
 import { streamPlans } from "./simulation/stream-plan.js";
 import { StreamWorld } from "./simulation/stream-world.js";
@@ -16,7 +18,12 @@ import { World } from "./simulation/world.js";
 const { NACP_SIM_SEED, NACP_SIM_SEEDS = 50 } = process.env;
 const seeds = NACP_SIM_SEED ? [Number(NACP_SIM_SEED)] : [...Array(Number(NACP_SIM_SEEDS)).keys()];
 
-for (const [subject, arbitrary, Simulation] of [["link", plans, World], ["stream", streamPlans, StreamWorld], ["crowd", crowdPlans, CrowdWorld]]) {
+for (const [subject, arbitrary, Simulation] of [
+  ["link", plans, World],
+  ["stream", streamPlans, StreamWorld],
+  ["crowd", crowdPlans, CrowdWorld],
+  ["deploy", deployPlans, DeployWorld],
+]) {
   test(`the ${subject} invariants hold for every seed`, async () => {
     const property = fc.asyncProperty(arbitrary, (plan) => new Simulation(plan).run());
     for (const seed of seeds) await fc.assert(property, { seed, numRuns: 1, unbiased: true, includeErrorInReport: true });

@@ -38,6 +38,14 @@ export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeou
 /** The response of a worker that is shutting down. The caller tries another worker. */
 export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the worker is draining", isUnavailable: true } });
 
+/** The response to a request that follows this app's unregister. */
+export const LEAVING = Object.freeze({ ...DRAINING, payload: { error: "the app is disconnecting", isUnavailable: true } });
+
+/** Returns whether a failure says that the request has not started, and may succeed later. */
+export function isUnavailable(reason, payload) {
+  return reason === "processor-rejected" && payload?.isUnavailable === true;
+}
+
 /** The response to a request for a keyed job that its caller has abandoned. */
 export const ABANDONED = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the caller has stopped waiting" } });
 
@@ -89,6 +97,17 @@ export class StreamError extends Error {
 
 export function unreachable(address, why) {
   return new RequestError("unreachable", { error: `cannot connect to ${address}${why}` });
+}
+
+/** The cause of a failed dial that HTTP or TLS has refused: status 401 or 403, or a certificate. */
+export class HandshakeRefusal extends Error {}
+
+/** Returns the `cause` property for a dial that an error of Node or `ws` has failed, if a quick retry cannot help. */
+export function lastingCause(error) {
+  if (error instanceof ProxyDenial) return { cause: error };
+  // `ws` gives the status only in its message.
+  const isRefusal = /CERT|UNKNOWN_CA|UNABLE_TO_VERIFY/.test(error?.code) || /^Unexpected server response: 40[13]$/.test(error?.message);
+  return isRefusal ? { cause: new HandshakeRefusal(error.message) } : undefined;
 }
 
 /** The cause of a failed dial whose credentials the proxy has rejected. Repeating them can lock the account. */

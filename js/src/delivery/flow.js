@@ -3,7 +3,7 @@
 
 export const MIB = 1 << 20;
 /** Bytes from which a single read or frame counts as a part of a transfer. ACKs and heartbeats are far smaller. */
-const MIN_BULK = 4096;
+export const MIN_BULK = 4096;
 /** MiB that the socket buffers of both ends may hold together. No platform shows how those drain. */
 const MAX_HIDDEN = 8;
 /** Milliseconds after which an incomplete message is a slow transfer, and between its receipts. */

@@ -71,6 +71,17 @@ export class Outbox {
     return Array.from(this.#records.values(), ({ serves }) => serves).filter(Boolean);
   }
 
+  /** The ids of the peer's messages whose responses are unacknowledged. */
+  get answered() {
+    return [...this.#records.values()].filter(({ isResponse }) => isResponse).map(({ serves }) => serves);
+  }
+
+  /** The `t` of the oldest message, if there is one. */
+  get since() {
+    const [oldest] = this.#records.values();
+    return oldest?.t;
+  }
+
   /** Whether a transfer may be delaying the response to a message. The ACK timeout still ends a connection on which it has stopped. */
   isDelayed(sentAt) {
     if (!this.#channel) return false;
@@ -90,6 +101,16 @@ export class Outbox {
     this.#startWatch();
   }
 
+  /** Times the awaited heartbeat from the peer's latest message, because its ACK may wait behind a transfer. */
+  extendProbe() {
+    if (this.#probe) this.#probe.isExtended = true;
+  }
+
+  /** A message of the peer has arrived. */
+  handleMessage() {
+    if (this.#probe?.isExtended) this.#probe.sentAt = performance.now();
+  }
+
   /** Whether a message is neither acknowledged nor taken out. */
   has(id) {
     return this.#records.has(id);
@@ -106,8 +127,8 @@ export class Outbox {
    * The second argument of `settle` is the last `peer` that the message was transmitted to, if any.
    * `serves` is the id of the peer's request or subscription that the message belongs to. `free` is called when the record is removed.
    */
-  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, serves, free } = {}) {
-    const record = { id, message, isReliable, isKept, isResponse, settle, steers, serves, free, sentTo: undefined, isWanted: true };
+  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, serves, free, t } = {}) {
+    const record = { id, message, isReliable, isKept, isResponse, settle, steers, serves, free, t, sentTo: undefined, isWanted: true };
     this.waitingBytes += message.length;
     if (isResponse) this.responses += 1;
     this.#records.set(id, record);

@@ -10,7 +10,7 @@ import { Outbox } from "./outbox.js";
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
 export const CHUNK = 256 << 10;
 
-/** @typedef {{ id: string, bytes: Uint8Array }} Outgoing An encoded message. */
+/** @typedef {{ id: string, bytes: Uint8Array, t?: number }} Outgoing An encoded message. */
 /** @typedef {{ wire: number, instance?: string, link?: string }} Peer What the peer announced about itself. */
 /** @typedef {(reason?: string, sentTo?: Peer) => void} Settle Called without a reason if the message was acknowledged. */
 
@@ -37,7 +37,7 @@ export const CHUNK = 256 << 10;
  * @typedef {object} App
  * @property {import("../base/limits.js").Limits} limits
  * @property {{ ackTimeout: number, grace: number }} options
- * @property {(type: string, to: string, meta: object, payload?: unknown) => { id: string }} message
+ * @property {(type: string, to: string, meta: object, payload?: unknown) => { id: string, t: number }} message
  * @property {(message: object) => Uint8Array} encode
  */
 
@@ -113,7 +113,7 @@ export class Sender {
    */
   encode(type, meta, payload) {
     const message = this.#napp.message(type, this.#link.app, meta, payload);
-    return { id: message.id, bytes: this.#napp.encode(message) };
+    return { id: message.id, bytes: this.#napp.encode(message), t: message.t };
   }
 
   /**
@@ -121,12 +121,12 @@ export class Sender {
    * @param {Outgoing} message
    * @param {{ settle?: Settle, serves?: string, steers?: string, isReliable?: boolean, isKept?: boolean, isResponse?: boolean }} how
    */
-  send({ id, bytes }, how) {
+  send({ id, bytes, t }, how) {
     if (this.#link.state === "dropped") return how.settle?.("no-route");
     if (bytes.length > this.#largest()) return how.settle?.("too-large");
     this.#flushAcks();
     // The peer is charged for what it asked for, not for this app's own calls.
-    const options = { ...how, free: how.serves && this.#link.account.holdMessage(bytes) };
+    const options = { ...how, t, free: how.serves && this.#link.account.holdMessage(bytes) };
     this.outbox.push(id, bytes, options);
   }
 

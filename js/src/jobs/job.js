@@ -2,7 +2,7 @@
 
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";
-import { ABORTED, EXPIRED, RequestError } from "../base/error.js";
+import { ABORTED, EXPIRED, RequestError, isUnavailable } from "../base/error.js";
 import { PartCounter } from "./parts.js";
 import { explainRefusal, unsupported } from "./scheduling.js";
 import { MAY_COME_BACK, Signals } from "./signals.js";
@@ -64,6 +64,11 @@ export class Job extends Stream {
   #isFinished = false;
   /** Ends the wait for a lost worker. */
   #stopReconnecting;
+  /** On a `forever` link: the controller that ends the job if it is held, now or later. */
+  #holding;
+  #isHeld = false;
+  /** Whether the worker has given the latest request a place in its queue. */
+  #wasQueued = false;
 
   name;
   /** Whether this submission started the job, if the worker has reported that. */
@@ -85,6 +90,7 @@ export class Job extends Stream {
     super();
     this.#link = link;
     this.#options = options;
+    if (link.isForever) this.#holding = new AbortController();
     this.#isJoin = name === "NApp.join";
     this.name = this.#isJoin ? argument : name;
     this.#outcome = this.#follow(name, argument).then(
@@ -120,16 +126,17 @@ export class Job extends Stream {
   async #follow(name, given) {
     const { key, timeout = Infinity } = this.#options;
     // A resubmission must have the same argument, even if the caller has changed the object since.
-    const argument = key ? new Encoded(given) : given;
+    const argument = key || this.#holding ? new Encoded(given) : given;
     const until = performance.now() + timeout;
     for (let isResubmission = false; ; isResubmission = true) {
       try {
+        if (this.#holding && !isResubmission) return await this.#submitPatiently(name, argument, until);
         return await this.#submit(name, argument, until, isResubmission);
       } catch (error) {
-        const isUnavailable = isResubmission && error.payload?.isUnavailable === true;
-        if (!key || !(isUnavailable || MAY_COME_BACK.has(error.reason))) throw error;
+        const isBusy = isResubmission ? error.payload?.isUnavailable === true : this.#signals.canRewind && isUnavailable(error.reason, error.payload);
+        if (!key || !(isBusy || MAY_COME_BACK.has(error.reason))) throw error;
         this.lose(error.reason);
-        if (isUnavailable) await this.#link.sleep(Math.min(UNAVAILABLE_DELAY, until - performance.now()));
+        if (isBusy) await this.#link.sleep(Math.min(UNAVAILABLE_DELAY, until - performance.now()));
         // The form of the next request depends on the worker, which is known only while the link exists.
         do this.#link = await this.#back(error, until);
         while (this.#link.state === "dropped");
@@ -138,8 +145,27 @@ export class Job extends Stream {
     }
   }
 
+  /** Repeats the first request until one may have started. */
+  #submitPatiently(name, argument, until) {
+    const { key, timeout, headers } = this.#options;
+    this.#options.headers &&= { ...headers };
+    this.#signals.retain();
+    const attempt = (giveBack) => this.#submit(name, argument, until, false, (wasQueued) => this.#takeBack(giveBack, wasQueued));
+    return this.#link.holder.send(attempt, { size: argument.length, timeout, isKeyed: Boolean(key), signal: this.#holding.signal });
+  }
+
+  /** Forgets a request that never started. Returns `false` if another one could not take its place. */
+  #takeBack(giveBack, wasQueued) {
+    if (this.#hasArrived || this.#options.hasStarted?.() || !this.#signals.canRewind) return false;
+    this.#isHeld = true;
+    this.#submission.id = undefined;
+    this.#signals.rewind();
+    giveBack(wasQueued || this.#wasQueued);
+    return true;
+  }
+
   /** Sends one request for the job, and resolves with its result. */
-  async #submit(name, argument, until, isResubmission) {
+  async #submit(name, argument, until, isResubmission, giveBack) {
     const { key, headers, scheduling, refusal } = this.#options;
     if (refusal) throw refusal;
     const worker = this.#link.peer;
@@ -150,9 +176,9 @@ export class Job extends Stream {
     if (mode === "abort") this.#submission.id ??= this.id;
     const { target, payload } = this.#isJoin ? { target: name, payload: argument } : this.#submission.request(worker, name, argument, scheduling);
     this.#hasOutcome = this.#isConfirmed = this.#isRequestAccepted = false;
-    const response = this.#link.ask("event", target, payload, { key, headers, timeout: until - performance.now(), job: this });
+    const response = this.#link.ask("event", target, payload, { key, headers, timeout: until - performance.now(), job: this, giveBack });
     // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
-    if (!this.lost && (!isResubmission || worker.wire < 2)) this.#signals.attach(this.#link, this.id);
+    if (!this.lost && !this.#isHeld && (!isResubmission || worker.wire < 2)) this.#signals.attach(this.#link, this.id);
     if (mode === "abort" && target === "NApp.join") this.#signals.send("abort").catch(() => {});
     try {
       const { payload: result, meta } = await response;
@@ -169,6 +195,7 @@ export class Job extends Stream {
 
   #finish(error) {
     this.#isFinished = true;
+    if (this.#isHeld) this.lost ??= error.reason;
     this.#isAnswered = !error || error.reason === "processor-failed";
     this.#signals.close(error ?? new RequestError("session-lost", { error: "the job finished before the signal could be delivered" }));
     this.end();
@@ -205,6 +232,7 @@ export class Job extends Stream {
     if (this.lost) return this.#stopReconnecting?.();
     if (!this.#isJoin && (!this.#isRequestAccepted || this.#link.retainCall(this.id, this.name, key))) return;
     this.#isAbandoned = true;
+    this.#holding?.abort(new RequestError("detached"));
     this.#link.dropCall(this.id, new RequestError("detached"));
   }
 
@@ -250,6 +278,7 @@ export class Job extends Stream {
 
   async abort() {
     const { key } = this.#options;
+    if (this.#holding && !key && !this.#submission.isStored) return this.#abortUnkeyed();
     // A hub stores a job without a key too.
     if (this.#isFinished || this.#isAbandoned || (!key && !this.#submission.isStored)) return this.#steer("abort");
     this.#submission.isAborted = true;
@@ -260,6 +289,14 @@ export class Job extends Stream {
     await Promise.race([confirmed, ended]);
   }
 
+  /** A job that is held, or is given back later, ends without a worker. */
+  async #abortUnkeyed() {
+    this.#holding.abort(new RequestError("processor-failed", ABORTED));
+    await this.#steer("abort").catch((error) => {
+      if (!this.#isHeld) throw error;
+    });
+  }
+
   #steer(kind, value) {
     return this.#sendSignal(kind, value).catch(rejectCooperatively);
   }
@@ -268,7 +305,7 @@ export class Job extends Stream {
     // The value is copied, because the signal may be encoded much later.
     const copy = () => (value === undefined ? undefined : new Encoded(value));
     const isFollowed = !this.#isFinished && !this.#isAbandoned;
-    if (this.#options.key && isFollowed) return this.#signals.send(kind, copy()).finally(() => this.#abandonIfUnwanted());
+    if ((this.#options.key || this.#holding) && isFollowed) return this.#signals.send(kind, copy()).finally(() => this.#abandonIfUnwanted());
     if (this.lost) throw new RequestError(this.lost);
     // After a timeout nothing follows the job, and a new session would acknowledge the signal without delivering it.
     if (!isFollowed && !this.#isAnswered && this.#session && this.#session !== this.#link.peer.link) throw new RequestError("session-lost");
@@ -318,6 +355,7 @@ export class Job extends Stream {
   requested(id) {
     this.id = id;
     this.lost = undefined;
+    this.#isHeld = this.#wasQueued = false;
   }
 
   transmitted(id, worker) {
@@ -366,6 +404,7 @@ export class Job extends Stream {
       this.#submission.accepted(this.#link.peer, state.isStored === true);
       this.#signals.attach(this.#link, this.id);
     }
+    if (state.place !== undefined) this.#wasQueued = true;
     if (state.isStored) this.#isConfirmed = true;
     if (state.isAborted) this.#confirmAbort();
     // What was accepted once is so for good.

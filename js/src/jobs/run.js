@@ -1,6 +1,6 @@
 // A handler at work for others.
 
-import { GivenUp } from "./abandon.js";
+import { GivenUp, onAbort } from "./abandon.js";
 import { Encoded, decode } from "../wire/cbor.js";
 import { ABANDONED } from "../base/error.js";
 import { Stream } from "../base/stream.js";
@@ -25,6 +25,9 @@ export class Run {
   #callers = new Set();
   #abort = new AbortController();
   #givenUp;
+  #draining;
+  #unwatchDrain;
+  #isAnswered = false;
   #inputs = new Stream();
   /** The newest report, as `{ value, size }`. */
   #latest;
@@ -38,6 +41,8 @@ export class Run {
   onhalt = new Set();
   /** Called when the handler is told to pause or stop, so that a wait for a stream can act as a pause point. */
   oncontrol;
+  /** Whether it is a job without a key that has not started, and that its caller may therefore send elsewhere. */
+  isReturnable = false;
 
   /** `attempt` is `{ number, checkpoint, reporter }` under a hub. */
   constructor(request, link, attempt) {
@@ -102,6 +107,16 @@ export class Run {
   /** Fires with `signal`, and also at the deadline or when the caller drops the call. */
   get givenUp() {
     return this.#givenUp.signal;
+  }
+
+  /** Fires when this app begins to drain. Each handler has its own signal, so that its listeners end with it. */
+  get draining() {
+    if (!this.#draining) {
+      const [own, shared] = [(this.#draining = new AbortController()), this.link.draining];
+      if (shared.aborted) own.abort(shared.reason);
+      else if (!this.#isAnswered) this.#unwatchDrain = onAbort(shared, () => own.abort(shared.reason));
+    }
+    return this.#draining.signal;
   }
 
   /** A caller has dropped its request. A job does not depend on being awaited, but only a keyed one can do without its request. */
@@ -185,6 +200,8 @@ export class Run {
 
   /** Gives everybody who waits the answer, and before it the report that he has not had yet. */
   answer(outcome) {
+    this.#isAnswered = true;
+    this.#unwatchDrain?.();
     this.#givenUp.close();
     this.#inputs.end();
     this.#inputs.release();

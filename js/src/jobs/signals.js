@@ -1,17 +1,21 @@
 // @ts-check
-// Signals for a keyed job. They address the job, so they outlive any one of its requests (specification, section 15.3).
+// Signals for a keyed or held job. They address the job, so they outlive any one of its requests (specification, section 15.3).
 
 import { RequestError } from "../base/error.js";
 
 /** Reasons that end a request but not its keyed job. */
 export const MAY_COME_BACK = new Set(["peer-gone", "session-lost", "no-route"]);
 
+/** The acknowledged signals, and their bytes, that are kept in case the request turns out not to have started. */
+const [MAX_RETAINED, MAX_RETAINED_BYTES] = [64, 64 << 10];
+
 /**
  * @typedef {object} Pending
  * @property {string} kind
- * @property {unknown} value
+ * @property {{ length: number } | undefined} value Encoded.
  * @property {(error?: Error) => void} settle
  * @property {boolean} isInFlight
+ * @property {number} order
  * @property {{ instance?: string }} [sentTo] The last worker that may have received it.
  */
 
@@ -28,6 +32,14 @@ export class Signals {
   /** @type {{ link: Carrier, id: string } | undefined} The outstanding request. */
   #route;
   #isClosed = false;
+  /** @type {Pending[] | undefined} All acknowledged signals, unless some are not kept. */
+  #retained;
+  #rewinds = 0;
+  #sent = 0;
+
+  get canRewind() {
+    return this.#retained !== undefined;
+  }
 
   get isEmpty() {
     return this.#pending.size === 0;
@@ -36,7 +48,7 @@ export class Signals {
   /**
    * Resolves when the worker has acknowledged the signal.
    * @param {string} kind
-   * @param {unknown} [value]
+   * @param {Pending["value"]} [value]
    * @returns {Promise<void>}
    */
   send(kind, value) {
@@ -47,7 +59,7 @@ export class Signals {
         if (error) reject(error);
         else resolve();
       };
-      const signal = { kind, value, settle, isInFlight: false };
+      const signal = { kind, value, settle, isInFlight: false, order: this.#sent++ };
       this.#pending.add(signal);
       this.#transmit(signal);
     });
@@ -62,6 +74,21 @@ export class Signals {
     if (this.#route) return;
     this.#route = { link, id };
     for (const signal of this.#pending) this.#transmit(signal);
+  }
+
+  /** Keeps acknowledged signals for `rewind`. */
+  retain() {
+    this.#retained = [];
+  }
+
+  /** Makes all signals wait for the next request, because the last one never started. Requires `canRewind`. */
+  rewind() {
+    this.detach();
+    this.#rewinds += 1;
+    // A gateway can lose one ACK, so the acknowledged signals need not be the oldest.
+    this.#pending = new Set([...(this.#retained ?? []), ...this.#pending].sort((one, other) => one.order - other.order));
+    this.#retained = [];
+    for (const signal of this.#pending) Object.assign(signal, { isInFlight: false, sentTo: undefined });
   }
 
   detach() {
@@ -85,11 +112,22 @@ export class Signals {
     const mayRepeat = signal.kind === "normal" && signal.sentTo && signal.sentTo.instance === link.peer.instance;
     if (mayRepeat) return signal.settle(new RequestError("session-lost"));
     signal.isInFlight = true;
+    const rewinds = this.#rewinds;
     link.signal(id, signal.kind, signal.value, (reason, sentTo) => {
+      if (rewinds !== this.#rewinds) return;
       signal.isInFlight = false;
       signal.sentTo = sentTo ?? signal.sentTo;
-      if (!reason) signal.settle();
+      if (!reason) this.#acknowledged(signal);
       else if (this.#isClosed || !MAY_COME_BACK.has(reason)) signal.settle(new RequestError(reason));
     });
+  }
+
+  /** @param {Pending} signal */
+  #acknowledged(signal) {
+    signal.settle();
+    if (!this.#retained) return;
+    this.#retained.push(signal);
+    const bytes = this.#retained.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+    if (this.#retained.length > MAX_RETAINED || bytes > MAX_RETAINED_BYTES) this.#retained = undefined;
   }
 }

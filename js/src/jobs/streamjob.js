@@ -46,7 +46,8 @@ export class StreamJob {
     this.#source = new Source(input === undefined ? missingInput(name) : input);
     const pair = (this.#pair = link.multiplexer.open());
     const refusal = pair.isClosed ? noMemory() : undefined;
-    this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], { timeout, headers, refusal, isAtMostOnce: true });
+    const options = { timeout, headers, refusal, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
+    this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], options);
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
     pair.onfailure = (error) => link.dropCall(this.id, error);

@@ -2,12 +2,17 @@
 // The messages of this app that await a response from one peer.
 
 import { ABANDON, Notices, onAbort } from "../jobs/abandon.js";
-import { RequestError } from "../base/error.js";
+import { RequestError, isUnavailable } from "../base/error.js";
 import { Deadline, backgroundTimer } from "../base/timer.js";
 
 /** @typedef {import("../jobs/job.js").Job} Job */
 /** @typedef {{ parentId: string, isOk: boolean, whyNotOk?: string, seq: number | undefined, isJoined: boolean | undefined }} ResponseMeta */
 /** @typedef {{ id: string, meta: ResponseMeta, payload: any }} Answer `id` is that of the call. */
+
+/**
+ * Called before a request that provably never started is rejected. Returns `false` if it will not be sent again.
+ * @typedef {(wasQueued: boolean) => boolean | void} GiveBack
+ */
 
 /**
  * @typedef {object} Call
@@ -16,7 +21,9 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @property {boolean} isAcked
  * @property {(answer: Answer) => void} resolve
  * @property {(error: unknown) => void} reject
- * @property {(reason: string) => void} lose Ends a call that nobody will answer.
+ * @property {(reason: string, isUnstarted?: boolean) => void} lose Ends a call that nobody will answer.
+ * @property {GiveBack} [giveBack] Removed once an earlier session of the peer may have started the request.
+ * @property {boolean} [isGivenBack]
  * @property {Deadline} [timer]
  * @property {() => void} [unwatch] Stops watching the caller's signal.
  * @property {string} [drains] The job whose parts it consumes after its handle was detached.
@@ -29,7 +36,11 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @property {Job} [job]
  * @property {(id: string) => void} [sent] Called before the message goes out.
  * @property {AbortSignal} [signal] Drops the call.
+ * @property {GiveBack} [giveBack]
  */
+
+/** The reasons for which a message ends because there is no link. */
+export const UNLINKED = new Set(["no-route", "peer-gone"]);
 
 export class Calls {
   /** @type {Map<string, Call>} */
@@ -83,11 +94,11 @@ export class Calls {
    * @param {CallOptions} options
    * @returns {Promise<Answer>}
    */
-  start(type, meta, { payload, timeout, job, sent, signal }) {
+  start(type, meta, { payload, timeout, job, sent, signal, giveBack }) {
     return new Promise((resolve, reject) => {
       const message = this.#sender.encode(type, meta, payload);
       const { id } = message;
-      const call = this.#add(id, { type, job, resolve, reject });
+      const call = this.#add(id, { type, job, resolve, reject, giveBack });
       if (signal) call.unwatch = onAbort(signal, () => this.drop(id, signal.reason));
       job?.requested(id);
       if (job) this.scheduleProbe(job.probeInterval);
@@ -101,9 +112,9 @@ export class Calls {
       }
       /** @type {import("../delivery/sender.js").Settle} */
       const settle = (reason, sentTo) => {
-        call.isAcked = true;
-        if (sentTo) job?.transmitted(id, sentTo);
-        if (reason) call.lose(reason);
+        call.isAcked = !reason;
+        if (sentTo && !call.isGivenBack) job?.transmitted(id, sentTo);
+        if (reason) call.lose(reason, !sentTo && UNLINKED.has(reason));
         else if (!meta.key) job?.stands(/** @type {any} */ ({}));
       };
       this.#sender.send(message, { settle });
@@ -144,7 +155,8 @@ export class Calls {
     const call = this.#byId.get(meta.parentId);
     if (!call) return this.#notices.answered(meta.parentId);
     this.#sender.outbox.take(meta.parentId);
-    call.job?.answered(meta);
+    const isGivenBack = !meta.isOk && isUnavailable(meta.whyNotOk, payload) && givesBack(call, false);
+    if (!isGivenBack) call.job?.answered(meta);
     if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
     else call.reject(new RequestError(meta.whyNotOk ?? "rejected", payload));
   }
@@ -158,7 +170,16 @@ export class Calls {
     for (const [id, call] of [...this.#byId]) {
       if (call.job?.isAtMostOnce && this.#sender.outbox.wasSent(id)) this.#sender.outbox.take(id, "session-lost");
       else if (call.isAcked || (isSameInstance && this.#sender.outbox.wasSent(id))) call.lose("session-lost");
+      else if (this.#sender.outbox.wasSent(id)) call.giveBack = undefined;
     }
+  }
+
+  /**
+   * Gives back the requests that a leaving peer has not started.
+   * @param {Set<string>} started
+   */
+  handleUnregister(started) {
+    for (const [id, call] of [...this.#byId]) if (call.giveBack && !started.has(id)) call.lose("peer-gone", true);
   }
 
   /** @param {string} reason */
@@ -201,9 +222,9 @@ export class Calls {
   /**
    * Records a call, which removes itself when it ends.
    * @param {string} id
-   * @param {Pick<Call, "type" | "job" | "resolve" | "reject">} fields
+   * @param {Pick<Call, "type" | "job" | "resolve" | "reject" | "giveBack">} fields
    */
-  #add(id, { type, job, resolve, reject }) {
+  #add(id, { type, job, resolve, reject, giveBack }) {
     /** @type {<T>(done: (outcome: T) => void) => (outcome: T) => void} */
     const over = (done) => (outcome) => {
       call.timer?.cancel();
@@ -211,14 +232,23 @@ export class Calls {
       if (this.#byId.delete(id)) this.#drained.delete(call.drains);
       done(outcome);
     };
-    /** @param {string} reason */
-    const lose = (reason) => {
-      if (this.#byId.has(id)) job?.lose(reason);
+    /** @type {Call["lose"]} */
+    const lose = (reason, isUnstarted) => {
+      if (this.#byId.has(id) && !(isUnstarted && givesBack(call, job !== undefined && call.isAcked))) job?.lose(reason);
       call.reject(new RequestError(reason));
     };
     /** @type {Call} */
-    const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject), lose };
+    const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject), lose, giveBack };
     this.#byId.set(id, call);
     return call;
   }
+}
+
+/**
+ * Offers an unstarted request to its holder, and returns whether that has taken it.
+ * @param {Call} call
+ * @param {boolean} wasQueued
+ */
+function givesBack(call, wasQueued) {
+  return (call.isGivenBack = call.giveBack !== undefined && call.giveBack(wasQueued) !== false);
 }

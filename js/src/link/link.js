@@ -4,13 +4,16 @@
 import { DecodeBudget } from "../wire/budget.js";
 import { call } from "../base/callback.js";
 import { Calls } from "./calls.js";
+import { Encoded } from "../wire/cbor.js";
 import { RequestError } from "../base/error.js";
 import { checkExtendedFields, checkFields } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
+import { Holder } from "./holder.js";
 import { RECEIPT } from "../wire/ids.js";
 import { Job } from "../jobs/job.js";
+import { Lull } from "../delivery/lull.js";
 import { Multiplexer } from "../streams/multiplexer.js";
 import { Queries } from "../jobs/queries.js";
 import { Responder } from "./responder.js";
@@ -23,7 +26,12 @@ import { StreamJob } from "../jobs/streamjob.js";
 import { Subscriptions } from "./subscriptions.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
 import { rejectCooperatively } from "../base/turn.js";
-import { parseMeta } from "../wire/validation.js";
+import { parseMeta, parseUnregister } from "../wire/validation.js";
+
+/** Milliseconds in which a connection that is in doubt must answer a heartbeat. */
+const TAKEOVER_PROBE = 2000;
+/** Segments with data that make a transfer, so that a stream of occasional items causes no heartbeats. */
+const MIN_TRANSFER = 4;
 
 export class Link extends Queries {
   #napp;
@@ -32,10 +40,14 @@ export class Link extends Queries {
   #subscriptions;
   #responder;
   #multiplexer;
+  #holder;
+  #messageLull;
+  #streamLull;
   #heartbeat;
   #sentinel;
   #received;
   #graceTimer;
+  #offlineAt;
   #theirs = {};
   /** The last session that another instance of the app has replaced. Its process may be alive, and unaware. */
   #displaced;
@@ -93,10 +105,18 @@ export class Link extends Queries {
   async request(name, argument = {}, { timeout, headers, signal } = {}) {
     try {
       signal?.throwIfAborted();
-      return (await this.ask("ability", name, argument, { timeout, headers, signal })).payload;
+      const options = { timeout, headers, signal };
+      return (await (this.isForever ? this.#askPatiently(name, argument, options) : this.ask("ability", name, argument, options))).payload;
     } catch (error) {
       return rejectCooperatively(error);
     }
+  }
+
+  #askPatiently(name, argument, { timeout, headers, signal }) {
+    // The caller may change these objects while the request is held.
+    const [payload, options] = [new Encoded(argument), { headers: headers && { ...headers }, signal }];
+    const attempt = (giveBack, left) => this.ask("ability", name, payload, { ...options, timeout: left, giveBack });
+    return this.holder.send(attempt, { size: payload.length, timeout, signal });
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
@@ -119,7 +139,10 @@ export class Link extends Queries {
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
   subscribe(pattern) {
-    return this.#subscriptions.add(pattern, this.#napp.options.responseTimeout).catch(rejectCooperatively);
+    const { responseTimeout, grace } = this.#napp.options;
+    const attempt = (giveBack, timeout) => this.#subscriptions.add(pattern, timeout, giveBack);
+    const added = this.isForever ? this.holder.send(attempt, { size: 0, timeout: grace }) : attempt(undefined, responseTimeout);
+    return added.catch(rejectCooperatively);
   }
 
   /** Asks what the other side declares now, with the JSON Schemas that it has. */
@@ -129,6 +152,11 @@ export class Link extends Queries {
 
   get isGateway() {
     return this.#theirs.isGateway === true;
+  }
+
+  /** Why the latest attempt to get the app online failed, while it is being sought. */
+  get connectionError() {
+    return this.state === "online" ? undefined : this.#napp.connectionError(this);
   }
 
   /** Completes with the link when the other app is online, at once if it is. Rejects if it is not waited for any more. */
@@ -141,7 +169,7 @@ export class Link extends Queries {
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
     if (this.state === "online") {
-      await this.#calls.start("unregister", {}, { payload: {}, timeout: 10_000 }).catch(() => {});
+      await this.#calls.start("unregister", {}, { payload: this.#leave(), timeout: 10_000 }).catch(() => {});
     }
     this.drop("peer-gone");
     reportDiscarded();
@@ -160,8 +188,31 @@ export class Link extends Queries {
 
   /** Created on first use, because most links have no streams. */
   get multiplexer() {
+    if (this.#multiplexer) return this.#multiplexer;
     const maxItemBytes = () => Math.min(this.#theirs.maxMessageBytes ?? Infinity, 2 ** 32 - 1);
-    return (this.#multiplexer ??= new Multiplexer(this.#napp, this, this.#sender, maxItemBytes));
+    const multiplexer = new Multiplexer(this.#napp, this, this.#sender, maxItemBytes);
+    this.#streamLull = new Lull((segments) => segments >= MIN_TRANSFER && multiplexer.hasStreams && this.#check());
+    multiplexer.ondata = () => this.#streamLull.handleStep();
+    return (this.#multiplexer = multiplexer);
+  }
+
+  /** Whether requests wait for the app while there is no link. */
+  get isForever() {
+    return this.#napp.waitsFor(this);
+  }
+
+  get holder() {
+    return (this.#holder ??= new Holder(this.#napp, this));
+  }
+
+  /** Fires when this app begins to drain. */
+  get draining() {
+    return this.#napp.handlers.draining;
+  }
+
+  /** The date before which this app wants none of its requests started. */
+  get since() {
+    return this.#sender.outbox.since ?? this.#napp.clock.now();
   }
 
   get isNative() {
@@ -254,7 +305,25 @@ export class Link extends Queries {
     this.control(...this.#heartbeat.request);
   }
 
-  isAlive(limit) {
+  /** Like `probe`, with a short deadline unless a transfer may hold the answer up. */
+  challenge() {
+    if (this.isTransferring(TAKEOVER_PROBE)) this.#check();
+    else if (this.state === "online") this.isAlive();
+  }
+
+  /** Like `probe`, during a transfer (specification, rule 4.7.6). */
+  #check() {
+    this.probe();
+    this.#sender.outbox.extendProbe();
+  }
+
+  /** An incomplete message on the link's own connection has grown. */
+  handlePartialMessage() {
+    this.#messageLull ??= new Lull(() => flowOf(this.channel).isReceiving && this.#check());
+    this.#messageLull.handleStep();
+  }
+
+  isAlive(limit = TAKEOVER_PROBE) {
     return this.#heartbeat.isAlive(limit);
   }
 
@@ -279,7 +348,27 @@ export class Link extends Queries {
   giveUp(reason) {
     this.#refusal = reason;
     this.#napp.forget(this);
+    this.reviewHeld();
     if (this.state === "dropped") this.#subscriptions.endSuspended();
+  }
+
+  /** Undoes `giveUp`. */
+  revive() {
+    this.#refusal = undefined;
+  }
+
+  reviewHeld() {
+    this.#holder?.review();
+  }
+
+  /** Resolves when the app has its responses. A hub confirms outcomes through its lease instead. */
+  async deliver() {
+    if (!this.isLessor) await this.#responder.deliver(this.#offlineAt);
+  }
+
+  /** Like `request`, for one that has no meaning beyond the current session, and is therefore never held. */
+  requestOnce(name, argument) {
+    return this.ask("ability", name, argument).then(({ payload }) => payload, rejectCooperatively);
   }
 
   get source() {
@@ -306,10 +395,10 @@ export class Link extends Queries {
   }
 
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
-  ask(kind, target, payload, { key, timeout, headers, job, signal } = {}) {
+  ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
-    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal });
+    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack });
   }
 
   dropCall(id, error) {
@@ -377,6 +466,7 @@ export class Link extends Queries {
     if (this.#sender.channel) this.#unbind();
     this.via = channel.gateway?.app;
     if (isNew) this.account = this.#napp.memory.open(theirs.source, () => this.evict("memoryMax"));
+    if (isNew) this.#multiplexer?.handleNewAccount();
     this.account.set("declaration", theirs.size);
     this.#sender.bind(channel);
     this.#theirs = { ...theirs, own: before.own };
@@ -412,13 +502,15 @@ export class Link extends Queries {
     channel.close(reason);
   }
 
-  /** Forgets the app: whatever waits for it ends, except subscriptions if it is dialled again. */
-  drop(reason) {
+  /** Forgets the app: whatever waits for it ends, except subscriptions if it is dialled again. `started` is from its unregister. */
+  drop(reason, started) {
     if (this.state === "dropped") return;
     // Whoever hears below that it is over may call again at once.
     this.state = "dropped";
     const channel = this.#unbind();
+    if (this.via) this.#napp.clock.advance();
     this.#subscriptions.suspend();
+    if (started) this.#calls.handleUnregister(new Set(started));
     this.#sender.outbox.takeAll(reason);
     this.#calls.loseAll(reason);
     this.#responder.stopServing(this.#responder.served);
@@ -432,6 +524,7 @@ export class Link extends Queries {
   /** Handles a message of the app. */
   receive(message) {
     const { type, id, payload, size } = message;
+    this.#sender.outbox.handleMessage();
     if (type === "ack") return this.#acknowledged(message.meta ?? {});
     if (type !== "notify") {
       this.#sender.acknowledge(id);
@@ -445,7 +538,10 @@ export class Link extends Queries {
       return;
     }
     switch (type) {
-      case "request": return this.#responder.handleRequest(id, meta, payload, size);
+      case "request":
+        // A gateway may deliver a late copy of a request that has been sent again since, under another id.
+        if (typeof message.t === "number" && message.t < this.#theirs.since && meta.target !== "NApp.heartbeat") return;
+        return this.#responder.handleRequest(id, meta, payload, size);
       case "response": return this.#answered(meta, payload);
       case "notify": return this.#notified(meta, payload, size);
       case "signal":
@@ -454,10 +550,20 @@ export class Link extends Queries {
       case "subscribe": return this.#responder.handleSubscribe(id, payload);
       case "unsubscribe": return this.#responder.handleUnsubscribe(id, payload);
       case "register": return this.respond(id, { payload: this.#napp.describe(this) });
-      case "unregister":
-        this.control("response", { parentId: id, isOk: true }, {});
-        return this.drop("peer-gone");
+      case "unregister": return this.#unregistered(id, parseUnregister(payload));
     }
+  }
+
+  /** Stops starting requests, and returns the payload of the unregister. */
+  #leave() {
+    const payload = { link: this.id, started: this.#responder.leave() };
+    if (!this.isNative) return {};
+    return this.#sender.encode("unregister", {}, payload).bytes.length <= this.#largest ? payload : { link: this.id };
+  }
+
+  #unregistered(id, { link, started }) {
+    this.control("response", { parentId: id, isOk: true }, {});
+    if (link === undefined || link === this.#theirs.link) this.drop("peer-gone", started);
   }
 
   #acknowledged({ parentId, more }) {
@@ -489,6 +595,13 @@ export class Link extends Queries {
 
   #become(state) {
     this.state = state;
+    this.#offlineAt = state === "offline" ? performance.now() : undefined;
+    this.#responder.handleState(this.#offlineAt);
+    if (state === "online" && this.#holder) {
+      // Held requests may cause events, and are older than those of the callbacks.
+      this.#subscriptions.resume();
+      this.#holder.flush();
+    }
     call(this.onstate, state);
     this.#napp.changed(this);
   }
@@ -506,6 +619,8 @@ export class Link extends Queries {
     if (channel) this.#multiplexer?.handleDisconnect();
     this.#graceTimer?.cancel();
     this.#heartbeat.stop();
+    this.#messageLull?.reset();
+    this.#streamLull?.reset();
     this.#calls.stopProbing();
     this.#sentinel.stopWaiting();
     for (const gauge of ["socket", "reassembly"]) this.account.set(gauge, 0);

@@ -2,7 +2,8 @@
 // The requests and subscriptions that one peer has open at this app, and the responses and notifies that serve them.
 
 import { ABANDON, onAbort, parseNotice } from "../jobs/abandon.js";
-import { RequestError } from "../base/error.js";
+import { Delivery } from "./delivery.js";
+import { LEAVING, RequestError, isUnavailable } from "../base/error.js";
 import { Listeners } from "./listeners.js";
 import { matches } from "../base/stream.js";
 import { parsePayload, parsePeer } from "../wire/validation.js";
@@ -40,6 +41,13 @@ export class Responder {
   #parts = new Map();
   /** @type {Set<Run>} Jobs whose last report was skipped. */
   #behind = new Set();
+  /** @type {Set<string> | undefined} The requests whose refusal as unavailable is unacknowledged. */
+  #refused;
+  /** @type {Delivery | undefined} */
+  #delivery;
+  /** Whether the peer may still wait for a request that has run, and of which nothing is left here. */
+  #hasDiscarded = false;
+  #hasLeft = false;
   #listeners;
   #napp;
   #link;
@@ -82,6 +90,7 @@ export class Responder {
     if (this.#runs.has(id) || this.#parts.has(id)) return;
     // It precedes the limits, because it is how a caller at a limit gets below it.
     if (target === ABANDON && kind === "ability") return this.#handleAbandon(id, parseNotice(payload));
+    if (this.#hasLeft && target !== "NApp.part" && target !== "NApp.state") return this.respond(id, { ...LEAVING, kind });
     const open = this.#runs.size + this.#parts.size + this.#sender.outbox.responses;
     if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
     if (!this.#link.account.hasCapacity(size)) return this.refuse(id, { kind, reason: "processor-rejected", limit: "memoryMax" });
@@ -163,9 +172,13 @@ export class Responder {
     const meta = { parentId, isOk, whyNotOk, kind, ...(this.#link.isNative && { seq, isJoined }) };
     const message = this.#sender.encode("response", meta, payload);
     this.#runs.delete(parentId);
+    if (isUnavailable(whyNotOk, payload)) (this.#refused ??= new Set()).add(parentId);
     /** @type {import("../delivery/sender.js").Settle} */
     const settle = (reason) => {
       if (!reason) onacked?.();
+      this.#refused?.delete(parentId);
+      this.#delivery?.handleSettled(parentId);
+      if (reason === "too-large" && whyNotOk === "processor-rejected") this.#hasDiscarded = true;
       // The refusal itself may be too large for the peer.
       if (reason !== "too-large" || whyNotOk === "processor-rejected") return this.#sender.outbox.take(report);
       const error = "the response exceeds the maximum message size of the caller";
@@ -282,8 +295,32 @@ export class Responder {
     this.#sender.outbox.takeAll("session-lost", ({ serves }) => serves && ids.has(serves));
   }
 
-  /** Forgets the skipped reports of a dropped link. */
+  /** Starts no more requests. Returns those that have started and may be open at the peer, or `undefined` if they are not all known. */
+  leave() {
+    this.#hasLeft = true;
+    this.stopServing(new Set([...this.#runs].filter(([, run]) => run.isReturnable).map(([id]) => id)));
+    if (this.#hasDiscarded) return undefined;
+    return [...this.#runs.keys(), ...this.#parts.keys(), ...this.#sender.outbox.answered.filter((id) => !this.#refused?.has(id))];
+  }
+
+  /**
+   * Resolves when the peer has the responses that exist now, or is not waited for any more.
+   * @param {number | undefined} offlineAt
+   */
+  deliver(offlineAt) {
+    this.#delivery ??= new Delivery(this.#sender.outbox.answered);
+    this.handleState(offlineAt);
+    return this.#delivery.ended;
+  }
+
+  /** @param {number | undefined} offlineAt When the link went offline, if it is. */
+  handleState(offlineAt) {
+    this.#delivery?.handleState(offlineAt);
+  }
+
+  /** Forgets what remains of a dropped link. */
   forget() {
+    this.#hasLeft = this.#hasDiscarded = false;
     this.#behind.clear();
   }
 

@@ -1,6 +1,7 @@
 // @ts-check
 // The subscriptions that this app holds at one peer. They are made again when the peer has lost them.
 
+import { UNLINKED } from "./calls.js";
 import { Subscription, triggersItself } from "../base/stream.js";
 
 /** @typedef {Omit<Subscription, "missed"> & { id: string, isForNative?: boolean, missed?: number }} Held `id` is that of its latest subscribe. */
@@ -39,10 +40,16 @@ export class Subscriptions {
   /**
    * @param {string} pattern
    * @param {number} timeout In milliseconds.
+   * @param {() => void} [giveBack] Called if it fails for lack of a link. A subscription ends with its link, so it is safe to repeat.
    */
-  async add(pattern, timeout) {
+  async add(pattern, timeout, giveBack) {
     const subscription = /** @type {Held} */ (/** @type {unknown} */ (new Subscription(this.#link, pattern)));
-    await this.#subscribe(subscription, timeout);
+    try {
+      await this.#subscribe(subscription, timeout);
+    } catch (error) {
+      if (UNLINKED.has(/** @type {RequestError} */ (error).reason)) giveBack?.();
+      throw error;
+    }
     subscription.isForNative = this.#link.isNative;
     if (!this.#link.isNative) subscription.missed = undefined;
     return subscription;

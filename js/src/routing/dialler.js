@@ -2,9 +2,10 @@
 // Dials the apps that `connect` has named, and dials them again whenever they are lost.
 
 import { isLocal, parseTarget } from "../transport/address.js";
-import { ProxyDenial, RequestError } from "../base/error.js";
+import { HandshakeRefusal, ProxyDenial, RequestError } from "../base/error.js";
+import { Failures } from "./failures.js";
 import { bind, register } from "./registering.js";
-import { checkHttpHeaders } from "../transport/sockets.js";
+import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 import { Sleeper } from "../base/timer.js";
 import { parsePeer } from "../wire/validation.js";
 
@@ -22,16 +23,22 @@ const [FIRST_WAIT, LONGEST_WAIT] = [100, 4000];
 const IMPATIENT_WAIT = 1000;
 
 /** @typedef {import("../link/link.js").Link} Link */
-/** @typedef {{ addresses: string[], auth?: unknown, headers?: Record<string, string> }} Place */
+/** @typedef {import("./credentials.js").Credentials} Credentials */
+/** @typedef {{ addresses: string[] } & Credentials} Place */
+/** @typedef {(address: string, share: number) => Promise<boolean>} Attempt */
 /** @typedef {Map<string, RequestError>} Denials The addresses for which a proxy has rejected the credentials during one `connect`. */
 
 /**
  * An app that is to be online.
  * @typedef {object} Wish
  * @property {Link} link
- * @property {Place} [place] Set once the app has been online.
+ * @property {Place} [place] Set once the app has been online, or is wanted for ever.
  * @property {number} calls How many calls of `connect` are getting it online.
  * @property {Sleeper} sleeper Closed once the app is no longer wanted.
+ * @property {number} wait The most milliseconds before the next redial.
+ * @property {Failures} [failures]
+ * @property {{ denials: Denials }} [forever]
+ * @property {boolean} [isGateway] Unknown until the app has been online.
  */
 
 /**
@@ -76,16 +83,17 @@ export class Dialler {
   /**
    * Gets an app online, and keeps it so.
    * @param {string} target
-   * @param {{ httpHeaders?: Record<string, string> }} [options]
+   * @param {import("../../nacp.js").ConnectOptions} [options]
    */
-  async connect(target, { httpHeaders } = {}) {
+  async connect(target, { httpHeaders, forever } = {}) {
     const { app: named, addresses } = parseTarget(target);
-    const headers = checkHttpHeaders(httpHeaders);
+    if (forever) addresses.forEach(checkAddress);
+    const headers = checkHeadersOption(httpHeaders);
     if (headers) this.#checkPrivate(addresses.filter((address) => address.startsWith("ws://")));
     // Whoever answers at an address alone has only said who it is.
     const auth = named === undefined ? undefined : this.#napp.auth;
     if (auth !== undefined) this.#checkPrivate(addresses);
-    const until = performance.now() + this.#napp.options.connectTimeout;
+    const until = forever ? Infinity : performance.now() + this.#napp.options.connectTimeout;
     /** @type {Denials} */
     const denials = new Map();
     /** @param {number} limit */
@@ -94,8 +102,9 @@ export class Dialler {
     if (this.#napp.links.get(app)?.isLeaving) await this.#awaitGoodbye(app, until);
     this.#checkWanted(this.#sleeper);
     const place = { addresses, auth, headers };
-    const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0, sleeper: new Sleeper() };
+    const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0, sleeper: new Sleeper(), wait: FIRST_WAIT };
     this.#wishes.set(app, wish);
+    if (forever) return this.#keepForever(wish, place, denials);
     wish.calls += 1;
     try {
       const isThere = await this.#try(until, wish.sleeper, (limit) => this.#attempt(wish, place, limit, denials));
@@ -111,6 +120,47 @@ export class Dialler {
     } finally {
       wish.calls -= 1;
     }
+  }
+
+  /**
+   * @param {Wish} wish
+   * @param {Place} place
+   * @param {Denials} denials
+   */
+  #keepForever(wish, place, denials) {
+    const { link, place: previous } = wish;
+    wish.forever = { denials };
+    if (!previous || !addsCredentials(previous, place)) wish.place = place;
+    link.revive();
+    if (!previous) this.#napp.keep(wish);
+    hurry(wish);
+    if (link.isDirect) {
+      this.update(link);
+      this.#napp.router.update(link);
+    }
+    return link;
+  }
+
+  /** @param {Link} link */
+  isForever(link) {
+    const wish = this.#wishes.get(link.app);
+    return wish?.forever !== undefined && wish.link === link;
+  }
+
+  /** The links of the `forever` targets that are gateways, or may turn out to be. */
+  get foreverGateways() {
+    return [...this.#wishes.values()].filter(({ forever, isGateway }) => forever && isGateway !== false).map(({ link }) => link);
+  }
+
+  /** @param {Link} link */
+  lastError(link) {
+    return this.#wishes.get(link.app)?.failures?.last;
+  }
+
+  /** Ends the waits between dials. */
+  skipBackoff() {
+    this.#sleeper.wake();
+    for (const wish of this.#wishes.values()) hurry(wish);
   }
 
   /** @param {string[]} addresses Where a credential is to be sent. */
@@ -137,6 +187,7 @@ export class Dialler {
     if (!this.redials(link)) return;
     this.#wishes.get(link.app)?.sleeper.close();
     this.#wishes.delete(link.app);
+    this.#napp.router.reviewHeld();
     this.#abandonObsolete();
   }
 
@@ -152,7 +203,12 @@ export class Dialler {
    * @param {Link} link
    */
   update(link) {
-    if (link.isDirect) this.#wishes.get(link.app)?.sleeper.wake();
+    const wish = this.#wishes.get(link.app);
+    if (wish && link.isDirect) {
+      Object.assign(wish, { failures: undefined, isGateway: link.isGateway });
+      wish.sleeper.wake();
+      if (wish.forever) this.#napp.router.reviewHeld();
+    }
     this.#abandonObsolete();
   }
 
@@ -167,37 +223,40 @@ export class Dialler {
   async keep(wish) {
     const { link, sleeper } = wish;
     const place = () => /** @type {Place} */ (wish.place);
-    let wait = FIRST_WAIT;
     while (!sleeper.isClosed) {
       if (link.isDirect) {
         const since = performance.now();
         while (link.isDirect) await new Promise((resolve) => this.#napp.waiting.add(resolve));
-        if (performance.now() - since > wait) wait = FIRST_WAIT;
+        if (performance.now() - since > wish.wait) wish.wait = FIRST_WAIT;
         rotate(place().addresses);
       }
-      await sleeper.sleep(Math.random() * wait);
-      wait = Math.min(2 * wait, LONGEST_WAIT);
-      await this.#attempt(wish, place(), LONGEST_TRY).catch((error) => sleeper.isClosed || this.#redialFailed(link, error));
+      await sleeper.sleep(wish.failures?.restOf(place().addresses) || Math.random() * wish.wait);
+      wish.wait = Math.min(2 * wish.wait, LONGEST_WAIT);
+      await this.#attempt(wish, place(), LONGEST_TRY, wish.forever?.denials).catch((error) => sleeper.isClosed || this.#redialFailed(wish, error));
     }
   }
 
   /**
-   * @param {Link} link
+   * @param {Wish} wish
    * @param {RequestError} error
    */
-  #redialFailed(link, error) {
+  #redialFailed(wish, error) {
+    const { link } = wish;
+    failuresOf(wish).last = error;
     if (canHeal(error)) return;
-    this.#warn(link, error);
+    this.#warn(wish, error);
     if (!(error instanceof FinalRefusal)) return;
-    this.#stopDialling(link, error.reason);
+    if (!wish.forever) this.#stopDialling(link, error.reason);
     if (link.state !== "online") this.#napp.cancelAttempts(link, error.reason);
   }
 
   /**
-   * @param {Link} link
+   * @param {Wish} wish
    * @param {RequestError} error
    */
-  #warn({ app }, error) {
+  #warn(wish, error) {
+    const { app } = wish.link;
+    if (wish.forever) return failuresOf(wish).report(this.#napp, app, error);
     this.#napp.warn({ name: "nacp:internal:register:error", reason: error.reason ?? "unreachable", app, error });
   }
 
@@ -246,7 +305,7 @@ export class Dialler {
   async #ask({ address, headers }, limit) {
     this.#checkWanted(this.#sleeper);
     const payload = { isGateway: false, decl: this.#napp.decl };
-    const { answer, channel } = await this.#exchange({ address, headers, to: "*", payload, limit }, () => this.#sleeper.isClosed);
+    const { answer, channel } = await this.#exchange({ address, credentials: { headers }, to: "*", payload, limit }, () => this.#sleeper.isClosed);
     channel.close();
     return answer.from;
   }
@@ -259,8 +318,32 @@ export class Dialler {
    */
   #attempt(wish, { addresses, auth, headers }, limit, denials) {
     /** @param {RequestError} error */
-    const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish.link, error);
-    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share), { onskipped, denials });
+    const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish, error);
+    /** @type {Attempt} */
+    const attempt = (address, share) => this.#register(wish, { address, auth, headers }, share);
+    return tryEach(addresses, limit, wish.forever && addresses === wish.place?.addresses ? this.#withRests(wish, attempt) : attempt, { onskipped, denials });
+  }
+
+  /**
+   * Makes an attempt fail without a dial while its address rests after a refusal.
+   * @param {Wish} wish
+   * @param {Attempt} attempt
+   * @returns {Attempt}
+   */
+  #withRests(wish, attempt) {
+    const { place } = wish;
+    return async (address, share) => {
+      const refusal = wish.failures?.refusalAt(address);
+      if (refusal) throw refusal;
+      return attempt(address, share).catch((error) => {
+        // A later `connect` may have brought other credentials.
+        if (isRefusal(error) && wish.place === place) {
+          failuresOf(wish).rest(address, error);
+          this.#warn(wish, error);
+        }
+        throw error;
+      });
+    };
   }
 
   /**
@@ -275,11 +358,11 @@ export class Dialler {
     const { id, app } = link;
     // Version 0.1 of the Rust crates ends a session unless the register names it.
     const { session } = link.peer;
-    const payload = { ...this.#napp.describe(link), auth, ...(session && { holds: [session] }) };
+    const payload = { ...this.#napp.describe(link), ...(session && { holds: [session] }) };
     // The peer would resume a session that the link has dropped, and replay its messages in vain.
     const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id;
     try {
-      const { answer, early, channel } = await this.#exchange({ address, headers, to: app, payload, limit }, isObsolete);
+      const { answer, early, channel } = await this.#exchange({ address, credentials: { auth, headers }, to: app, payload, limit }, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
@@ -298,7 +381,7 @@ export class Dialler {
 
   /**
    * Dials and sends a register, which is abandoned once it is obsolete.
-   * @param {{ address: string, headers: Place["headers"], to: string, payload: object, limit: number }} request
+   * @param {{ address: string, credentials: Credentials, to: string, payload: object, limit: number }} request
    * @param {() => boolean} isObsolete
    */
   async #exchange(request, isObsolete) {
@@ -366,6 +449,29 @@ async function tryEach(addresses, limit, attempt, { denials, onskipped }) {
       if (left === 1) throw transient ?? error;
     }
   }
+}
+
+/** @param {Wish} wish */
+function failuresOf(wish) {
+  return (wish.failures ??= new Failures());
+}
+
+/**
+ * Ends and resets the backoff.
+ * @param {Wish} wish
+ */
+function hurry(wish) {
+  wish.wait = FIRST_WAIT;
+  wish.failures?.endRests();
+  wish.sleeper.wake();
+}
+
+/**
+ * Whether a failure lasts until somebody changes a credential or a configuration (specification, rule 4.1.8).
+ * @param {unknown} error
+ */
+function isRefusal(error) {
+  return !(error instanceof RequestError) || error instanceof FinalRefusal || error.cause instanceof HandshakeRefusal;
 }
 
 /** @param {string[]} addresses */

@@ -9,6 +9,8 @@ import { backgroundTimer } from "../base/timer.js";
 
 /** Milliseconds between introductions. The last value repeats. */
 const DELAYS = [1000, 2000, 4000, 10_000];
+/** The same, while requests may be held for the app. */
+const EAGER_DELAYS = [100, 200, 400, 800, 1600, 3200, 4000];
 /** On a slow connection, the response to one introduction arrives after several more were sent. */
 const MAX_SENT = 16;
 
@@ -30,6 +32,8 @@ export class Introduction {
   noRoute = new WeakSet();
   /** @type {string | undefined} The reason of the latest refusal. */
   refusal;
+  /** @type {import("./failures.js").Failures | undefined} Set while a `forever` peer refuses this app. */
+  failures;
   startedAt = performance.now();
 
   /** Ignores the responses to all earlier introductions, and resets the backoff. */
@@ -52,10 +56,22 @@ export class Introduction {
     this.isUnanswered = true;
   }
 
-  /** @param {() => void} retry */
-  schedule(retry) {
+  /**
+   * Returns the milliseconds until the next introduction.
+   * @param {boolean} isEager
+   */
+  nextDelay(isEager) {
+    const delays = isEager && !this.failures ? EAGER_DELAYS : DELAYS;
+    return delays[Math.min(this.#retries++, delays.length - 1)];
+  }
+
+  /**
+   * @param {() => void} retry
+   * @param {number} delay In milliseconds.
+   */
+  schedule(retry, delay) {
     clearTimeout(this.#timer);
-    this.#timer = backgroundTimer(retry, DELAYS[Math.min(this.#retries++, DELAYS.length - 1)]);
+    this.#timer = backgroundTimer(retry, delay);
   }
 
   /**
@@ -98,6 +114,7 @@ export class Introduction {
 
   /** Stops retrying, and returns the buffered messages. */
   finish() {
+    this.failures = undefined;
     clearTimeout(this.#timer);
     return this.#takeEarly();
   }

@@ -4,15 +4,14 @@ import { isLocal } from "../transport/address.js";
 import { DecodeBudget } from "../wire/budget.js";
 import { covers } from "../base/names.js";
 import { ofLargestSource } from "../base/collections.js";
+import { areFixed, obtain } from "./credentials.js";
 import { RequestError } from "../base/error.js";
-import { flowOf } from "../delivery/flow.js";
+import { MIN_BULK, flowOf } from "../delivery/flow.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "../wire/frames.js";
 import { LimitError } from "../base/limits.js";
 import { Deadline } from "../base/timer.js";
 import { hasEnvelope, parsePeer } from "../wire/validation.js";
 
-/** How long an old connection may take to prove that it lives when its app comes by another. */
-const TAKEOVER_PROBE = 2000;
 /** Estimated memory that a register may take when decoded, beyond what its declaration may, and the entries of a map in it. */
 const [REGISTER_MEMORY, REGISTER_ENTRIES] = [4 << 20, 1024];
 
@@ -40,6 +39,7 @@ function read(channel, receive, { early = [], link } = {}) {
   };
   const progressed = () => {
     if (flow.progressed() && link?.channel === channel) link.sendReceipt();
+    if (channel.buffered >= MIN_BULK && link?.channel === channel) link.handlePartialMessage();
   };
   channel.onbytes = guard((length) => {
     flow.received(length, unframed > 0);
@@ -85,7 +85,7 @@ function buffer(early, max) {
  * Dials, sends a register, and waits for its answer. Resolves also with what came beside that. `sent` is called when the register is
  * on its way. `signal` closes the connection and rejects with `session-lost`.
  */
-export function register(napp, { address, headers, to, payload, limit, sent, signal }) {
+export function register(napp, { address, credentials, to, payload, limit, sent, signal }) {
   return new Promise((resolve, reject) => {
     const opening = new AbortController();
     let channel;
@@ -106,13 +106,13 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       opening.abort("obsolete");
       fail("session-lost");
     });
-    const security = { tls: napp.tls, app: to, headers, failed: napp.failedEndpoints, proxy: napp.httpProxy, onnote: (text) => (note = text) };
-    napp.open(address, opening.signal, security).then((opened) => {
+    const security = { tls: napp.tls, app: to, failed: napp.failedEndpoints, proxy: napp.httpProxy, onnote: (text) => (note = text) };
+    const greet = (opened, auth) => {
       // It may have taken too long.
       if (isOver) return opened.close();
       channel = opened;
       channel.onclose = fail;
-      const request = napp.message("register", to, {}, payload);
+      const request = napp.message("register", to, {}, auth === undefined ? payload : { ...payload, auth });
       const early = [];
       const keep = buffer(early, napp.limits.memoryMax);
       read(channel, (bytes) => {
@@ -125,7 +125,13 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       });
       write(napp, channel, request);
       sent?.();
-    }).catch(fail);
+    };
+    const open = ({ auth, headers }) => {
+      if (!isOver) napp.open(address, opening.signal, { ...security, headers }).then((opened) => greet(opened, auth)).catch(fail);
+    };
+    if (areFixed(credentials)) return open(credentials);
+    note = "the `auth` or `httpHeaders` function has not returned";
+    obtain(credentials, address).finally(() => (note = undefined)).then(open).catch(fail);
   });
 }
 
@@ -171,7 +177,7 @@ async function decide(napp, channel, register, answer) {
     if (payload.link && napp.isDialling(from) && napp.app < from) return answer("appId-in-use");
     const link = napp.links.get(from);
     if (!link?.isDirect) return answer();
-    if (await link.isAlive(TAKEOVER_PROBE)) return answer("appId-in-use");
+    if (await link.isAlive()) return answer("appId-in-use");
   }
 }
 

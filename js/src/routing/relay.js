@@ -86,6 +86,6 @@ export class Relay {
    * @param {string} reason
    */
   close(reason) {
-    if (reason === "ack-timeout" || reason === "heartbeat-timeout") this.gateway.probe();
+    if (reason === "ack-timeout" || reason === "heartbeat-timeout") this.gateway.challenge();
   }
 }

@@ -3,6 +3,7 @@
 
 import { FULL } from "../transport/channel.js";
 import { RequestError } from "../base/error.js";
+import { Failures } from "./failures.js";
 import { frames } from "../wire/frames.js";
 import { RECEIPT, isNativeId, unqueuedId } from "../wire/ids.js";
 import { Introduction } from "./introduction.js";
@@ -77,6 +78,39 @@ export class Router {
       timer?.cancel();
       if (--interest.calls === 0 && !interest.isReached && this.#wanted.delete(link)) this.#abandon(link, "no-route");
     }
+  }
+
+  /**
+   * Like `reach`, but returns the link at once.
+   * @param {string} app
+   */
+  want(app) {
+    const link = this.#napp.link(app);
+    this.#wanted.set(link, Object.assign(this.#wanted.get(link) ?? { calls: 0 }, { isReached: true }));
+    link.revive();
+    if (this.#isMissing(link) && !this.#introductions.has(link)) this.#search(link);
+    return link;
+  }
+
+  /** Called when there may be no `forever` gateway any more. */
+  reviewHeld() {
+    for (const link of this.#wanted.keys()) link.reviewHeld();
+  }
+
+  /** Ends the waits between introductions. */
+  skipBackoff() {
+    for (const [link, { failures }] of this.#introductions) {
+      failures?.endRests();
+      if (this.#isMissing(link)) this.#introduce(link);
+    }
+  }
+
+  /**
+   * Returns why the online gateways have not led to an app.
+   * @param {Link} link
+   */
+  lastError(link) {
+    return this.#uplinks.size > 0 && this.#introductions.get(link)?.refusal ? this.#unreachable(link) : undefined;
   }
 
   /** @param {Link} link */
@@ -230,7 +264,8 @@ export class Router {
     if (introduction.isOutdated(peer.instance, t)) return;
     const hasCrossed = introduction.isUnanswered && introduction.uplink !== uplink;
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
-    const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, { ...this.#napp.decl, ...this.#napp.session(link) });
+    const describe = () => ({ ...this.#napp.decl, ...this.#napp.session(link), since: link.since });
+    const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
     if (link.knows(peer)) {
       introduction.finish();
       return link.reroute(new Relay(uplink), respond);
@@ -261,7 +296,8 @@ export class Router {
       return next && this.#search(next, uplink);
     }
     const early = this.#introductionOf(link).finish();
-    link.bind(new Relay(uplink), { ...peer, size, source: `app ${link.app}` });
+    const since = peer.link && Number.isFinite(payload.since) ? payload.since : undefined;
+    link.bind(new Relay(uplink), { ...peer, size, since, source: `app ${link.app}` });
     for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);
   }
 
@@ -276,13 +312,27 @@ export class Router {
     introduction.refusal = reason;
     if (reason === "unauthorized") {
       if (!this.#napp.redials(link)) this.#napp.cancelAttempts(link, reason);
-      return this.#abandon(link, reason);
+      return link.isForever ? this.#rest(uplink, link) : this.#abandon(link, reason);
     }
     if (reason !== "no-route") return;
     introduction.noRoute.add(uplink);
     const next = [...this.#uplinks.values()].find((other) => !introduction.noRoute.has(other));
     if (next) this.#introduce(link, next);
     else if (!this.wants(link)) this.#abandon(link, reason);
+  }
+
+  /**
+   * Backs off from a `forever` peer that has refused this app.
+   * @param {Uplink} uplink
+   * @param {Link} link
+   */
+  #rest({ gateway }, link) {
+    const [introduction, error] = [this.#introductionOf(link), this.#unreachable(link)];
+    const failures = (introduction.failures ??= new Failures());
+    failures.report(this.#napp, link.app, error);
+    // Several introductions may have been under way.
+    if (!failures.refusalAt(gateway.app)) failures.rest(gateway.app, error);
+    introduction.schedule(() => this.#retry(link, introduction), failures.restOf([gateway.app]));
   }
 
   /**
@@ -312,7 +362,7 @@ export class Router {
    */
   #introduce(link, preferred) {
     const introduction = this.#introductionOf(link);
-    introduction.schedule(() => this.#retry(link, introduction));
+    introduction.schedule(() => this.#retry(link, introduction), introduction.nextDelay(link.state === "dropped" && link.isForever));
     const uplinks = [...this.#uplinks.values()];
     const uplink = preferred ?? uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
     if (!uplink) return;

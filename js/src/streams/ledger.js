@@ -151,6 +151,15 @@ export class Allowance {
     if (moreHoard !== 0) this.queue.addHoard(moreHoard);
   }
 
+  /** @param {import("../base/memory.js").Account} account */
+  moveTo(account) {
+    const bytes = PAIR_COST + this.#incoming + this.#outgoing;
+    const previous = this.#account;
+    this.#account = account;
+    this.#charge(bytes);
+    if (previous) this.#ledger.memory.charge(previous, -bytes);
+  }
+
   close() {
     this.setIncoming(0, 0);
     this.setOutgoing(0, 0);

@@ -31,6 +31,8 @@ export class Multiplexer {
   /** @type {Set<string>} The message ids of the unacknowledged segments. */
   #inFlight = new Set();
   #isScheduled = false;
+  /** @type {(() => void) | undefined} Called when a segment with data is received or acknowledged. */
+  ondata;
   #nextId;
   #envelope;
   #flight;
@@ -53,6 +55,10 @@ export class Multiplexer {
     this.#envelope = ENVELOPE + new TextEncoder().encode(napp.app + link.app).length;
     this.limits = napp.limits;
     this.maxItemBytes = maxItemBytes;
+  }
+
+  get hasStreams() {
+    return this.#calling.size + this.#serving.size > 0;
   }
 
   /** Returns the pair for a new request. It is closed if this app has no memory for it. */
@@ -87,6 +93,7 @@ export class Multiplexer {
   handleSegment(payload) {
     const segment = parseSegment(payload);
     if (!segment) return;
+    if (segment.data.length > 0) this.ondata?.();
     const isFromWorker = (segment.flags & WORKER) !== 0;
     const pair = this.#pairs(!isFromWorker).get(segment.id);
     if (pair) pair.handleSegment(segment);
@@ -104,6 +111,11 @@ export class Multiplexer {
     for (const pair of [...this.#serving.values(), ...this.#calling.values()]) if (pair.hasStarted) pair.close();
     this.#cancels.clear();
     this.#account();
+  }
+
+  /** Charges the pairs whose requests have waited for a link to its new account. */
+  handleNewAccount() {
+    for (const pair of this.#calling.values()) pair.moveTo(this.#link.account);
   }
 
   /** Sends in a later task, so that the items which are ready together share a segment. */
@@ -178,6 +190,7 @@ export class Multiplexer {
   #takeTurn(pair) {
     const segment = pair.poll(this.#segmentBytes);
     this.#send(segment, (reason) => {
+      if (!reason && segment.data.length > 0) this.ondata?.();
       if (!reason) pair.handleAck(segment);
       else if (reason !== "too-large") pair.handleLoss(segment);
       else pair.fail(new StreamError(reason, "the maximum message size of the app or its gateway is too small for a stream"));
@@ -190,7 +203,7 @@ export class Multiplexer {
    * @param {(reason?: string) => void} onsettled
    */
   #send(segment, onsettled) {
-    const { id, bytes } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, encodeSegment(segment));
+    const { id, bytes, t } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, encodeSegment(segment));
     const ticket = this.#flight.add(bytes.length, performance.now());
     this.#inFlight.add(id);
     this.#account();
@@ -203,6 +216,6 @@ export class Multiplexer {
       onsettled(reason);
       this.flushSoon();
     };
-    this.#sender.send({ id, bytes }, { settle });
+    this.#sender.send({ id, bytes, t }, { settle });
   }
 }

@@ -126,6 +126,11 @@ export class Pair {
     this.#carrier.schedule(this);
   }
 
+  /** @param {import("../base/memory.js").Account} account */
+  moveTo(account) {
+    this.#allowance.moveTo(account);
+  }
+
   /** Ends the exchange of segments. The items that have arrived can still be read. */
   close() {
     if (this.isClosed) return;

@@ -8,7 +8,7 @@ import { isLocal } from "./address.js";
 import { sourceOf } from "./admission.js";
 import { LONGEST_END, WebChannel } from "./channel.js";
 import { Connector } from "./connector.js";
-import { unreachable } from "../base/error.js";
+import { lastingCause, unreachable } from "../base/error.js";
 import { appsOf, covers } from "../base/names.js";
 import { Cutter, MAX_MESSAGE } from "../wire/frames.js";
 import { openTunnel } from "./proxy.js";
@@ -61,7 +61,7 @@ function clientOptions({ tls: { ca, cert, key } = {}, app }) {
     if (app !== "*" && covers(apps.all, app)) return undefined;
     if (apps.byUri.length === 0) return checkServerIdentity(host, certificate);
     const problem = app === "*" ? "name the expected app, as in APP@ADDRESS" : `expected \`${app}\``;
-    return new Error(`the server's certificate is for \`${apps.byUri[0]}\`: ${problem}`);
+    return Object.assign(new Error(`the server's certificate is for \`${apps.byUri[0]}\`: ${problem}`), { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
   };
   // An invalid key throws here, before it could be taken for a failure of the network.
   const secureContext = createSecureContext({ ca, cert, key });
@@ -89,7 +89,7 @@ export async function dialTls(address, signal, security) {
 
 /** A port that is out of range is the caller's mistake, and is not retried. */
 function dialError(address, error, cause) {
-  return error instanceof RangeError ? error : unreachable(address, `: ${cause}`);
+  return error instanceof RangeError ? error : Object.assign(unreachable(address, `: ${cause}`), lastingCause(error));
 }
 
 /** Host and port of `HOST:PORT`, `[IPv6]:PORT`. */

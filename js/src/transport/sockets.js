@@ -2,10 +2,12 @@
 
 import { parseProxy } from "./address.js";
 import { WebChannel } from "./channel.js";
-import { ProxyDenial, unreachable } from "../base/error.js";
+import { lastingCause, unreachable } from "../base/error.js";
 
 const isNode = globalThis.process?.versions?.node !== undefined;
 
+const WEB = /^wss?:\/\//;
+const NO_HEADERS = "a browser cannot send HTTP headers with a WebSocket: use `auth` or a cookie";
 const RESERVED_HEADER = /^(connection|content-length|expect|host|transfer-encoding|upgrade|sec-websocket-.*)$/i;
 /** Common servers refuse requests at about these sizes. */
 const [MAX_HEADERS, MAX_HEADER_BYTES] = [64, 16 << 10];
@@ -21,7 +23,7 @@ export function checkHttpHeaders(headers = {}) {
   if (Object.prototype.toString.call(headers) !== "[object Object]") throw new TypeError("`httpHeaders` must be a plain object");
   const entries = Object.entries(headers);
   if (entries.length === 0) return undefined;
-  if (!isNode) throw new TypeError("a browser cannot send HTTP headers with a WebSocket: use `auth` or a cookie");
+  if (!isNode) throw new TypeError(NO_HEADERS);
   const names = new Set();
   for (const [name, value] of entries) {
     if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) throw new TypeError("an HTTP header name is invalid: use letters, digits and `-`, without a colon");
@@ -50,15 +52,31 @@ export function checkProxy(option) {
   return option.trim().toLowerCase() === "env" ? "env" : parseProxy(option, "the `proxy` option");
 }
 
+/**
+ * Like `checkHttpHeaders`, for the option, which may be a function that is called before each dial.
+ * @param {import("../../nacp.js").ConnectOptions["httpHeaders"]} option
+ */
+export function checkHeadersOption(option) {
+  if (typeof option !== "function") return checkHttpHeaders(option);
+  if (!isNode) throw new TypeError(NO_HEADERS);
+  return option;
+}
+
+/**
+ * Throws a `TypeError` for a kind of address that this platform cannot dial.
+ * @param {string} address
+ */
+export function checkAddress(address) {
+  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
+  if (WEB.test(address) || (isNode && (address.startsWith("tls://") || !address.includes("://")))) return;
+  throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
+}
+
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
 export async function dial(address, signal, security = {}) {
-  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
-  if (isNode && address.startsWith("tls://")) return (await import("./node.js")).dialTls(address, signal, security);
-  const isWeb = /^wss?:\/\//.test(address);
-  if (!isWeb && (!isNode || address.includes("://"))) {
-    throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
-  }
-  if (!isWeb) return (await import("./node.js")).dialTcp(address, signal, security);
+  checkAddress(address);
+  if (address.startsWith("tls://")) return (await import("./node.js")).dialTls(address, signal, security);
+  if (!WEB.test(address)) return (await import("./node.js")).dialTcp(address, signal, security);
   const { socket, demote, isStandard } = createWebSocket(isNode ? await import("./node.js") : {}, address, signal, security);
   let stream;
   if (!isStandard) socket.once("upgrade", (response) => (stream = response.socket));
@@ -69,7 +87,7 @@ export async function dial(address, signal, security = {}) {
     const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
     socket.onerror = socket.onclose = ({ message, error }) => {
       const failure = unreachable(address, message ? `: ${message}` : why);
-      reject(Object.assign(failure, error instanceof ProxyDenial && { cause: error }));
+      reject(Object.assign(failure, lastingCause(error)));
     };
   });
   return Object.assign(new WebChannel(socket, stream), { demote });

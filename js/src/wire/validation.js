@@ -97,6 +97,7 @@ const PAYLOADS = {
 };
 
 const PEER = schema({}, { instance: isId, link: isId, session: isId, wire: isCount, maxMessageBytes: isCount, decl: isRecord });
+const UNREGISTER = schema({ link: isId }, { started: (ids) => Array.isArray(ids) && ids.every(isId) });
 
 /**
  * Copies the known fields, treating null as absent. Returns `undefined` if one is invalid.
@@ -144,6 +145,15 @@ export function parseMeta({ type, meta, payload }) {
  */
 export function parsePayload(target, payload) {
   return pick(payload, PAYLOADS[target]);
+}
+
+/**
+ * Returns the payload of an unregister. One that is unreadable counts as empty.
+ * @param {unknown} payload
+ * @returns {{ link?: string, started?: string[] }}
+ */
+export function parseUnregister(payload) {
+  return pick(payload, UNREGISTER) ?? {};
 }
 
 /**

@@ -215,7 +215,7 @@ export class Attempts {
    * @param {unknown[]} payload
    */
   async #report(attempt, payload) {
-    return this.#hubOf(attempt).request("NApp.report", payload).catch((error) => {
+    return this.#hubOf(attempt).requestOnce("NApp.report", payload).catch((error) => {
       if (error.reason === "superseded") this.#release(attempt, "superseded");
       throw error;
     });

@@ -29,6 +29,7 @@ export class Handlers {
   /** Handlers that are running or queued. */
   #unfinished = 0;
   #isDraining = false;
+  #draining = new AbortController();
   /** Conditions that a drain waits for, as `{ isMet, resolve }`. */
   #awaited = new Set();
   #napp;
@@ -54,16 +55,25 @@ export class Handlers {
 
   /** Refuses new work, and hands back the attempts that have not started. Resolves when all handlers have returned. */
   finish() {
-    this.#isDraining = true;
+    this.#beginDrain();
     this.#attempts.interrupt(({ name, run }) => this.#tables.event.get(name).slots.isWaiting(run));
     return this.#until(() => this.#unfinished === 0);
   }
 
   /** Refuses new work and interrupts attempts. Resolves when all handlers have returned and the hubs have committed the ends. */
   drain() {
-    this.#isDraining = true;
+    this.#beginDrain();
     this.#attempts.interrupt();
     return this.#until(() => this.#unfinished === 0 && this.#attempts.size === 0);
+  }
+
+  get draining() {
+    return this.#draining.signal;
+  }
+
+  #beginDrain() {
+    this.#isDraining = true;
+    this.#draining.abort(Object.assign(new Error(DRAINING.payload.error), { kind: "draining" }));
   }
 
   /** Resolves with whether the condition was met before the app closed. */
@@ -263,8 +273,14 @@ export class Handlers {
     if (run.kind === "event") this.#listing.add(run, { id, name, slots });
     try {
       const queued = slots.acquire(run);
-      // Giving way here would let a later job start first.
-      if (queued) await queued.then(() => run.proceed());
+      if (queued) {
+        run.isReturnable = !request.key;
+        // Giving way here would let a later job start first.
+        await queued.then(() => run.proceed());
+        run.isReturnable = false;
+        // An unregister may have returned it since `proceed` resolved.
+        run.signal.throwIfAborted();
+      }
       const result = hasStreams ? runWithStreams(run, entry, request) : handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
       const payload = await (isSteps ? finish(run, result) : result);

@@ -19,6 +19,9 @@ export class Gateway {
   /** The share of the messages that is lost, until `lossesLeft` are. */
   loss = 0;
   lossesLeft = 6;
+  /** The share of the messages that is delayed or repeated, as over a fabric, until `delaysLeft` are. */
+  disorder = 0;
+  delaysLeft = 30;
 
   constructor(world, { maxMessageBytes }) {
     this.#world = world;
@@ -34,7 +37,13 @@ export class Gateway {
       if (type === "register") this.#sockets.set(from, socket);
       if (to === "gateway") return onmessage({ data });
       if (this.#world.random() < this.loss && this.lossesLeft-- > 0) return this.#world.log(`the gateway loses a ${type} from ${from}`);
-      this.#sockets.get(to)?.send(data);
+      const forward = () => this.#sockets.get(to)?.send(data);
+      const isLate = this.disorder > 0 && this.#world.random() < this.disorder && this.delaysLeft-- > 0;
+      if (!isLate) return forward();
+      const [isRepeated, delay] = [this.#world.random() < 0.5, Math.ceil(5000 * this.#world.random() ** 2)];
+      this.#world.log(`the gateway ${isRepeated ? "repeats" : "delays"} a ${type} from ${from} after ${delay}`);
+      if (isRepeated) forward();
+      setTimeout(forward, delay);
     };
   }
 }

@@ -1,0 +1,174 @@
+// @ts-check
+// Keeps the requests for a `forever` peer that have no link, or that the peer has not started, and sends them again.
+
+import { onAbort } from "../jobs/abandon.js";
+import { RequestError } from "../base/error.js";
+import { Deadline, MAX_TIMER } from "../base/timer.js";
+
+/** Milliseconds until a refused request is repeated on a link that stays online: its age, within these bounds. */
+const [MIN_RETRY, MAX_RETRY] = [100, 2000];
+
+/**
+ * Sends a request once. If the request provably never started, it calls `giveBack` before it rejects.
+ * @callback Attempt
+ * @param {(wasQueued?: boolean) => void} giveBack `wasQueued` is whether a job has waited in the worker's queue.
+ * @param {number | undefined} timeout The milliseconds that remain.
+ * @returns {Promise<unknown>}
+ */
+
+/**
+ * @typedef {object} Terms
+ * @property {number} size In bytes.
+ * @property {number} [timeout] In milliseconds.
+ * @property {boolean} [isKeyed] Such a job outlasts any outage on every link, so neither the grace period nor the caps apply.
+ * @property {AbortSignal} [signal] Ends the request when it is held.
+ */
+
+/**
+ * @typedef {object} Progress
+ * @property {Attempt} attempt
+ * @property {number} order
+ * @property {number} sentAt
+ * @property {number} until
+ * @property {(result: unknown) => void} resolve
+ * @property {(error: unknown) => void} reject
+ * @property {RequestError} [refusal] The latest one.
+ * @property {string} [exceeds] The cap that keeps it from being held.
+ */
+
+/** @typedef {Terms & Progress} Request */
+
+export class Holder {
+  /** @type {Map<Request, () => void>} Each with the function that cancels its timers and its listener. */
+  #held = new Map();
+  #count = 0;
+  #bytes = 0;
+  #sent = 0;
+  #napp;
+  #link;
+
+  /**
+   * @param {{ limits: import("../base/limits.js").Limits, options: { grace: number }, isClosed: boolean }} napp
+   * @param {{ app: string, state: string, isForever: boolean, connectionError?: Error }} link
+   */
+  constructor(napp, link) {
+    this.#napp = napp;
+    this.#link = link;
+  }
+
+  /**
+   * Settles like the first attempt that is not given back.
+   * @param {Attempt} attempt
+   * @param {Terms} terms
+   */
+  send(attempt, terms) {
+    const sentAt = performance.now();
+    const until = sentAt + (terms.timeout ?? (terms.isKeyed ? Infinity : this.#napp.options.grace));
+    return new Promise((resolve, reject) => this.#try({ ...terms, attempt, order: this.#sent++, sentAt, until, resolve, reject }));
+  }
+
+  /** Sends what is held in its original order, once the link is online. */
+  flush() {
+    for (const request of [...this.#held.keys()].sort((one, other) => one.order - other.order)) this.#retry(request);
+  }
+
+  /** Fails what is held if the peer is no longer waited for. */
+  review() {
+    if (!this.#link.isForever) for (const request of this.#held.keys()) this.#fail(request, this.#unwanted());
+  }
+
+  /** @param {Request} request */
+  #try(request) {
+    const hasTimeout = typeof request.timeout === "number";
+    let isUnstarted = false;
+    const giveBack = (wasQueued = false) => {
+      isUnstarted = true;
+      // Room is reserved now, because rejections do not arrive in the order of their requests.
+      request.exceeds = this.#exceededLimit(request);
+      if (!request.exceeds) this.#account(request, 1);
+      if (wasQueued && !hasTimeout) request.until = Math.max(request.until, performance.now() + this.#napp.options.grace);
+    };
+    const outcome = request.attempt(giveBack, hasTimeout ? request.until - performance.now() : undefined);
+    outcome.then(request.resolve, (error) => (isUnstarted ? this.#hold(request, error) : request.reject(error)));
+  }
+
+  /**
+   * @param {Request} request
+   * @param {RequestError} error
+   */
+  #hold(request, error) {
+    const { signal, until, sentAt, exceeds } = request;
+    if (exceeds) return request.reject(new RequestError("limit-reached", { error: `the requests that wait for \`${this.#link.app}\` exceed \`${exceeds}\`` }));
+    if (error.reason === "processor-rejected") request.refusal = error;
+    const now = performance.now();
+    const expiry = until < Infinity ? new Deadline(() => this.#expire(request), Math.min(until - now, MAX_TIMER)) : undefined;
+    const delay = Math.min(Math.max(now - sentAt, MIN_RETRY), MAX_RETRY);
+    const retry = this.#link.state === "online" ? setTimeout(() => this.#retry(request), delay) : undefined;
+    const unwatch = signal && onAbort(signal, () => this.#fail(request, signal.reason));
+    this.#held.set(request, () => {
+      expiry?.cancel();
+      clearTimeout(retry);
+      unwatch?.();
+    });
+    if (signal?.aborted) this.#fail(request, signal.reason);
+    else if (!this.#link.isForever) this.#fail(request, this.#unwanted());
+  }
+
+  /**
+   * Like the backlog, an empty holder takes any one request.
+   * @param {Request} request
+   */
+  #exceededLimit({ size, isKeyed }) {
+    if (isKeyed || this.#count === 0) return undefined;
+    if (this.#count >= this.#napp.limits.queueMaxCount) return "queueMaxCount";
+    return this.#bytes + size > this.#napp.limits.queueMaxBytes ? "queueMaxBytes" : undefined;
+  }
+
+  /** @param {Request} request */
+  #retry(request) {
+    if (performance.now() >= request.until) this.#expire(request);
+    else if (this.#link.state === "online" && this.#release(request)) this.#try(request);
+  }
+
+  /** @param {Request} request */
+  #expire(request) {
+    const { app, state, connectionError: cause } = this.#link;
+    if (state === "online" && request.refusal) return this.#fail(request, request.refusal);
+    const error = `\`${app}\` was unreachable, so the request has not started${cause ? `: ${cause.message}` : ""}`;
+    this.#fail(request, Object.assign(new RequestError("unreachable", { error }), cause && { cause }));
+  }
+
+  #unwanted() {
+    return new RequestError(this.#napp.isClosed ? "terminated" : "no-route");
+  }
+
+  /**
+   * @param {Request} request
+   * @param {unknown} error
+   */
+  #fail(request, error) {
+    if (this.#release(request)) request.reject(error);
+  }
+
+  /**
+   * Returns whether the request was held.
+   * @param {Request} request
+   */
+  #release(request) {
+    const cancel = this.#held.get(request);
+    if (!cancel) return false;
+    cancel();
+    this.#account(request, -1);
+    return this.#held.delete(request);
+  }
+
+  /**
+   * @param {Request} request
+   * @param {1 | -1} sign
+   */
+  #account({ size, isKeyed }, sign) {
+    if (isKeyed) return;
+    this.#count += sign;
+    this.#bytes += sign * size;
+  }
+}

@@ -1,0 +1,17 @@
+// @ts-check
+// The events of a browser after which connections may be dead, or possible again.
+
+/**
+ * Calls `onchange` when the page becomes visible, or when it or a web worker goes online. Returns the function that ends this.
+ * @param {() => void} onchange
+ */
+export function watchPage(onchange) {
+  const scope = /** @type {Partial<EventTarget> & { document?: Partial<EventTarget> & { hidden: boolean } }} */ (globalThis);
+  const onvisibility = () => scope.document?.hidden || onchange();
+  scope.addEventListener?.("online", onchange);
+  scope.document?.addEventListener?.("visibilitychange", onvisibility);
+  return () => {
+    scope.removeEventListener?.("online", onchange);
+    scope.document?.removeEventListener?.("visibilitychange", onvisibility);
+  };
+}

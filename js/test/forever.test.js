@@ -1,0 +1,312 @@
+// The option `forever`, credentials that change, and changes of network, with the test playing the server.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { unreachable } from "../src/base/error.js";
+import { encode } from "../src/wire/cbor.js";
+import { frames } from "../src/wire/frames.js";
+import { SEGMENT, WORKER, encodeSegment } from "../src/wire/segment.js";
+import { NApp } from "../nacp.js";
+import { Wire, native } from "./apps.js";
+import { crash } from "./network.js";
+import { ack, ofType, range, request, requestsTo, responseTo, settled, virtualTime, watch } from "./scenario.js";
+
+const sent = (wire) => requestsTo(wire, "work");
+const values = (messages) => messages.map(({ payload }) => payload);
+const states = (watched) => watched.map(({ state }) => state);
+const heartbeats = (wire) => requestsTo(wire, "NApp.heartbeat");
+const refuse = (wire, message) => wire.answer(message, { error: "busy", isUnavailable: true }, { isOk: false, whyNotOk: "processor-rejected" });
+const goodbye = (wire, ...started) => wire.say("unregister", { payload: { link: "1", started: started.map(({ id }) => id) } });
+
+/** Returns a client whose dials fail, except for one during each call of `dial` or `up`. */
+async function client(t, options) {
+  const advance = virtualTime(t);
+  t.mock.method(Math, "random", () => 1);
+  const app = new NApp("app", options);
+  t.after(() => crash(app));
+  const [warnings, wires] = [[], []];
+  app.onwarning = ({ reason }) => warnings.push(reason);
+  app.open = async (address) => wires.shift() ?? Promise.reject(unreachable(address, ": ECONNREFUSED"));
+  const link = await app.connect("server@localhost", { forever: true });
+  const dial = async () => {
+    await settled();
+    const wire = new Wire("server", "app");
+    wires.push(wire);
+    app.networkChanged();
+    await wire.hearsType("register");
+    return wire;
+  };
+  const up = async (instance = "1", more = {}) => {
+    const wire = await dial();
+    await wire.admit(native("1", { instance, wire: 2, ...more }));
+    await advance(0);
+    wire.answer(heartbeats(wire)[0]);
+    return wire;
+  };
+  return { app, link, advance, dial, up, warnings, wires };
+}
+
+test("all kinds of request wait for the first connection, in order and with their original arguments", async (t) => {
+  const { link, up } = await client(t);
+  const argument = [1];
+  watch(link.subscribe("news"));
+  link.run("work", 0, { key: "k" });
+  watch(link.request("work", argument));
+  link.stream("pipe");
+  link.run("work", argument);
+  argument.pop();
+  const wire = await up();
+  assert.deepEqual(wire.heard.slice(1, 6).map(({ type, meta }) => meta.target ?? type), ["subscribe", "work", "work", "NApp.stream", "work"]);
+  assert.deepEqual(values(sent(wire)), [0, [1], [1]]);
+});
+
+test("a request waits for its timeout or one grace period, and a keyed job without limit", async (t) => {
+  const { link, advance } = await client(t, { grace: 1000 });
+  const calls = [link.request("work"), link.request("work", 0, { timeout: 2000 }), link.run("work", 0, { key: "k" }).response()];
+  const watched = calls.map(watch);
+  await advance(999);
+  assert.deepEqual(states(watched), ["pending", "pending", "pending"]);
+  await advance(1);
+  assert.deepEqual(states(watched), ["unreachable", "pending", "pending"]);
+  await advance(1000);
+  assert.deepEqual(states(watched), ["unreachable", "unreachable", "pending"]);
+  await assert.rejects(calls[0], /cannot connect to localhost: ECONNREFUSED/);
+});
+
+for (const [what, payload, expected] of [
+  ["with a list returns the others", ([{ id }]) => ({ link: "1", started: [id] }), [1, 2, 3]],
+  ["without a list returns only what was refused", () => ({}), [2, 3]],
+  ["with an unreadable list does likewise", () => ({ link: "1", started: [7] }), [2, 3]],
+]) {
+  test(`an unregister ${what}`, async (t) => {
+    const { link, up } = await client(t);
+    const wire = await up();
+    const [first] = range(3).map((n) => watch(link.request("work", n)));
+    refuse(wire, sent(wire)[2]);
+    wire.say("unregister", { payload: payload(sent(wire)) });
+    watch(link.request("work", 3));
+    assert.deepEqual([values(sent(await up("2"))), first.state], [expected, "peer-gone"]);
+  });
+}
+
+test("a request that an earlier instance may have started does not move", async (t) => {
+  const { link, up } = await client(t);
+  const first = await up();
+  const calls = range(2).map((n) => watch(link.request("work", n)));
+  first.cut();
+  const second = await up("2");
+  refuse(second, sent(second)[0]);
+  goodbye(second);
+  assert.deepEqual([sent(await up("3")), states(calls)], [[], ["processor-rejected", "peer-gone"]]);
+});
+
+test("a refused request is retried after its age, and at last fails with the refusal", async (t) => {
+  const { link, up, advance } = await client(t);
+  const wire = await up();
+  const call = watch(link.request("work", 0, { timeout: 6000 }));
+  for (const [n, delay] of [100, 100, 200, 400, 800, 1600, 2000, 800].entries()) {
+    refuse(wire, sent(wire)[n]);
+    await advance(delay - 1);
+    assert.equal(sent(wire).length, n + 1);
+    await advance(1);
+  }
+  assert.deepEqual([call.state, sent(wire).at(-1).meta.limit], ["processor-rejected", 800]);
+});
+
+for (const [signals, doesMove] of [[range(64), true], [range(65), false], [["x".repeat(64 << 10)], false]]) {
+  test(`a job with ${signals.length} acknowledged signals ${doesMove ? "moves with them" : "beyond the bounds does not move"}`, async (t) => {
+    const { link, up } = await client(t);
+    const [wire, job] = [await up(), link.run("work")];
+    const response = watch(job.response());
+    for (const value of [...signals, "last"]) watch(job.signal(value));
+    for (const { id } of ofType(wire, "signal").slice(0, -1)) ack(wire, id);
+    goodbye(wire);
+    const moved = ofType(await up("2"), "signal").filter(({ meta }) => meta.parentId === job.id);
+    assert.deepEqual([values(moved), response.state], doesMove ? [[...signals, "last"], "pending"] : [[], "peer-gone"]);
+  });
+}
+
+test("a job that was queued at the worker gets a grace period from its return", async (t) => {
+  const { link, up, advance } = await client(t, { grace: 1000 });
+  const [wire, job] = [await up(), link.run("work")];
+  request(wire, "NApp.state", { isAccepted: false, place: 1 }, { parentId: job.id });
+  await advance(5000);
+  refuse(wire, job);
+  goodbye(wire);
+  await advance(999);
+  assert.equal(sent(await up("2")).length, 1);
+});
+
+test("a held request that is dropped, aborted or detached is never sent", async (t) => {
+  const { app, link, up } = await client(t);
+  const [controller, job, stream, join] = [new AbortController(), link.run("work"), link.stream("work"), link.join("work", "k")];
+  const calls = [link.request("work", 0, { signal: controller.signal }), job.response(), stream.response(), join.response()].map(watch);
+  await settled();
+  controller.abort({ kind: "mine" });
+  join.detach();
+  await Promise.all([job.abort(), stream.abort()]);
+  const wire = await up();
+  assert.deepEqual([ofType(wire, "request"), states(calls), app.streamLedger.calls], [heartbeats(wire), ["mine", "aborted", "aborted", "detached"], 0]);
+});
+
+for (const [limits, end, reason] of [
+  [{ queueMaxCount: 2 }, ({ link }) => link.disconnect(), "no-route"],
+  [{ queueMaxBytes: 2 }, ({ app }) => app.close(), "terminated"],
+]) {
+  test(`${Object.keys(limits)} refuses the newest request, and the others end with ${reason}`, async (t) => {
+    const { app, link } = await client(t, { limits });
+    const calls = [link.request("work", 0), link.run("work", 1).response(), link.request("work", 2), link.join("work", "k").response()].map(watch);
+    await settled();
+    await end({ app, link });
+    await settled();
+    assert.deepEqual(states(calls), [reason, reason, "limit-reached", reason]);
+  });
+}
+
+test("a stream that moves is charged to the new link only", async (t) => {
+  const { link, up } = await client(t);
+  watch(link.stream("work").response());
+  const [wire, first] = [await up(), link.account];
+  goodbye(wire);
+  assert.equal(first.bytes, 8 << 10);
+  goodbye(await up("2"));
+  assert.deepEqual([first.bytes, link.account.bytes], [0, 8 << 10]);
+});
+
+test("a subscription is renewed before the held requests are sent", async (t) => {
+  const { link, up } = await client(t);
+  const [wire, subscribing] = [await up(), link.subscribe("news")];
+  wire.answer(ofType(wire, "subscribe")[0]);
+  const subscription = await subscribing;
+  goodbye(wire);
+  watch(link.request("work"));
+  assert.deepEqual([(await up("2")).heard[1].type, subscription.missed], ["subscribe", undefined]);
+});
+
+test("4.1.8: refusals back off to 15 minutes and are reported once, and each dial has a new credential", async (t) => {
+  let tokens = 0;
+  const { link, dial, up, wires, advance, warnings } = await client(t, { auth: async () => ++tokens });
+  let wire = await dial();
+  for (const seconds of [2, 4, 8, 16, 32, 64, 128, 256, 512, 900, 900]) {
+    const [register] = wire.heard;
+    wire.answer(register, {}, { isOk: false, whyNotOk: "unauthorized" });
+    wires.push((wire = new Wire("server", "app")));
+    await advance(1000 * seconds - 1);
+    assert.deepEqual([wire.heard, link.connectionError.reason], [[], "unauthorized"]);
+    await advance(1);
+    assert.equal(wire.heard[0].payload.auth, register.payload.auth + 1);
+  }
+  wire.answer(wire.heard[0], {}, { isOk: false, whyNotOk: "unauthorized" });
+  await up();
+  assert.deepEqual([link.state, link.connectionError, warnings], ["online", undefined, ["unauthorized"]]);
+});
+
+test("4.1.9: a credential function that throws or hangs fails one dial, and its message is not repeated", async (t) => {
+  const answers = [() => Promise.reject(new Error("secret")), () => new Promise(() => {}), () => "token"];
+  const { link, up, advance } = await client(t, { auth: () => answers.shift()() });
+  await settled();
+  assert.equal(link.connectionError.message, "cannot connect to localhost: the `auth` function failed");
+  await advance(200);
+  await advance(10_000);
+  assert.match(link.connectionError.message, /function has not returned/);
+  assert.equal((await up()).heard[0].payload.auth, "token");
+});
+
+test("an unusable target rejects at once", async (t) => {
+  const { app } = await client(t, { auth: () => "token" });
+  await assert.rejects(app.connect("a@http://localhost", { forever: true }), TypeError);
+  await assert.rejects(app.connect("a@ws://host.invalid", { forever: true }), { reason: "exposed" });
+});
+
+test("requests for other apps fail once the target turns out to be no gateway", async (t) => {
+  const { app, up } = await client(t);
+  const call = watch((await app.reach("other")).request("work"));
+  await up();
+  assert.equal(call.state, "no-route");
+});
+
+for (const [whyNotOk, delays] of [["no-route", [100, 200, 400, 800, 1600, 3200, 4000, 4000]], ["unauthorized", [2000, 4000, 8000, 16_000]]]) {
+  test(`an app behind a gateway is probed with backoff after ${whyNotOk}`, async (t) => {
+    const { app, up, advance } = await client(t);
+    const link = await app.reach("other");
+    watch(link.request("work", 1));
+    const wire = Object.assign(await up("1", { isGateway: true }), { name: "other" });
+    const probes = () => requestsTo(wire, "NApp.introduce");
+    for (const [n, delay] of delays.entries()) {
+      wire.answer(probes()[n], {}, { isOk: false, whyNotOk });
+      await advance(delay - 1);
+      assert.deepEqual([probes().length, link.connectionError.reason], [n + 1, whyNotOk]);
+      await advance(1);
+    }
+    wire.answer(probes().at(-1), native("1"));
+    assert.deepEqual(values(sent(wire)), [1]);
+  });
+}
+
+test("`since` is the date of the oldest queued message, and a request before the peer's is only acknowledged", async (t) => {
+  let now = 5000;
+  t.mock.method(Date, "now", () => now);
+  const handled = [];
+  const { app, up } = await client(t, { abilities: { note: (n) => handled.push(n) } });
+  const link = await app.reach("other");
+  const wire = Object.assign(await up("1", { isGateway: true }), { name: "other" });
+  const since = async () => (await responseTo(wire, request(wire, "NApp.introduce", native("1")))).payload.since;
+  wire.answer(requestsTo(wire, "NApp.introduce")[0], native("1", { since: 1 }));
+  watch(link.request("work"));
+  now = 6000;
+  assert.equal(await since(), 5000);
+  const id = request(wire, "note");
+  await wire.hears(({ type, meta }) => type === "ack" && meta.parentId === id);
+  now = 0;
+  goodbye(wire);
+  assert.deepEqual([handled, await since()], [[], 6001]);
+});
+
+test("4.7.7: after a change of network a connection must answer within 2 s", async (t) => {
+  const { app, link, up, advance } = await client(t);
+  await up();
+  app.networkChanged();
+  await advance(1999);
+  assert.equal(link.state, "online");
+  await advance(1);
+  assert.equal(link.state, "offline");
+});
+
+const download = (segments) => (wire, link) => {
+  link.stream("work");
+  const [{ id, payload: [opening] }] = requestsTo(wire, "NApp.stream");
+  ack(wire, id);
+  for (const offset of range(segments)) {
+    const payload = encodeSegment({ flags: WORKER, id: opening.id, credit: 0, offset, data: Uint8Array.of(0) });
+    wire.say("signal", { meta: { parentId: SEGMENT, kind: "normal" }, payload });
+  }
+};
+
+for (const [what, begin, expected] of [
+  ["17.4.6: a download that goes silent ends its connection after 12.5 s", download(4), [2, "offline"]],
+  ["17.4.6: a quiet stream causes no heartbeat", download(3), [1, "online"]],
+  ["4.7.6: a message that stops growing ends its connection after 12.5 s", (wire) => wire.onframe(frames(encode(new Uint8Array(20_000)), 8192).next().value), [2, "offline"]],
+]) {
+  test(what, async (t) => {
+    const { link, up, advance } = await client(t);
+    const wire = await up();
+    begin(wire, link);
+    for (const time of [2500, 7500, 2499]) await advance(time);
+    assert.equal(link.state, "online");
+    await advance(1);
+    assert.deepEqual([heartbeats(wire).length, link.state], expected);
+  });
+}
+
+test("4.7.6: the timeout of a check counts from the peer's latest message", async (t) => {
+  const { link, up, advance } = await client(t);
+  const wire = await up();
+  download(4)(wire, link);
+  for (const time of [2500, 7500]) await advance(time);
+  request(wire, "NApp.heartbeat");
+  for (const time of [2500, 7499]) await advance(time);
+  assert.equal(link.state, "online");
+  await advance(1);
+  assert.equal(link.state, "offline");
+});
