@@ -1,5 +1,5 @@
-use nacp_proto::{Outcome, Payload, Text};
-use serde::Serialize;
+use nacp_proto::{Outcome, Payload, Response, Text};
+use serde::{Deserialize, Serialize};
 
 const NO_PROCESSOR: &str = "no-processor";
 
@@ -112,6 +112,20 @@ impl Answer {
     pub(crate) fn into_parts(self) -> (Outcome, Payload) {
         (self.outcome, self.payload)
     }
+}
+
+/// Returns whether a response refuses its request because the app takes no work at the moment.
+pub(crate) fn is_unavailable(response: &Response) -> bool {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Refusal {
+        is_unavailable: bool,
+    }
+    matches!(&response.outcome, Outcome::NotOk { why: Some(why) } if why == "processor-rejected")
+        && response
+            .payload
+            .decode()
+            .is_ok_and(|it: Refusal| it.is_unavailable)
 }
 
 /// What goes with a `whyNotOk` of ours.

@@ -134,6 +134,9 @@ pub enum Event {
         /// The segment.
         payload: Payload,
     },
+    /// A request has not started and never will, so it may be sent again to any app (specification, 4.9). Precedes its
+    /// [`Settled`](Self::Settled). Emitted only after [`Node::report_unstarted`](crate::Node::report_unstarted).
+    Unstarted(Token),
 }
 
 /// How a send or call ended.

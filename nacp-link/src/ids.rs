@@ -34,6 +34,14 @@ pub struct StreamId {
     pub(crate) number: u64,
 }
 
+impl StreamId {
+    /// Creates an id that no node issues, for a layer that renews a subscription on later links.
+    pub fn unlinked(number: u64) -> Self {
+        let link = LinkKey::default();
+        Self { link, number }
+    }
+}
+
 /// A caller-chosen identifier that is returned when the call settles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);

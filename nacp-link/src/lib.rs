@@ -108,6 +108,7 @@ mod config;
 mod dial_error;
 mod event;
 mod exposure;
+mod farewell;
 mod grants;
 mod ids;
 mod info;

@@ -13,12 +13,13 @@
 //! | [`memory`] | what the link is charged for |
 //!
 //! A part changes only its own fields, reads the [`Context`], and returns what concerns the others. [`Link`] routes
-//! between the parts, in [`lifecycle`], [`send`], [`serve`], [`segments`], [`receive`] and [`delivery`].
+//! between the parts, in [`lifecycle`], [`leaving`], [`send`], [`serve`], [`segments`], [`receive`] and [`delivery`].
 
 mod calls;
 mod context;
 mod delivery;
 mod inbound;
+mod leaving;
 mod lifecycle;
 mod liveness;
 mod memory;

@@ -3,6 +3,7 @@
 //! A part owns its fields and deadlines, and never refers to the node.
 
 mod deadlines;
+mod draining;
 mod ending;
 mod evicted;
 mod eviction;
@@ -40,6 +41,7 @@ use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
     NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
 };
+use draining::Delivery;
 use ending::Phase;
 use evicted::EvictedLinks;
 use gateway::{Fabric, Watchers};
@@ -84,6 +86,7 @@ pub struct Node {
     fabric: Option<Box<Fabric>>,
     watchers: Watchers,
     phase: Phase,
+    delivery: Option<Box<Delivery>>,
     /// Inputs since links and memory were last updated.
     deferred_updates: u8,
 }
@@ -123,6 +126,7 @@ impl Node {
             links: Links::default(),
             gateways: Gateways::default(),
             phase: Phase::Running,
+            delivery: None,
             deferred_updates: 0,
         })
     }
@@ -204,6 +208,11 @@ impl Node {
         self.out.reports_unsent = true;
     }
 
+    /// Enables [`Event::Unstarted`].
+    pub const fn report_unstarted(&mut self) {
+        self.out.reports_unstarted = true;
+    }
+
     /// Returns whether the [permissions](Config::rights) allow the app this action.
     pub fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
         self.config.may(app, wish)
@@ -240,6 +249,7 @@ impl Node {
         self.deferred_updates > 0
             || self.out.has_acking()
             || self.fabric.is_some()
+            || self.delivery.is_some()
             || !self.memory.is_ample()
     }
 
@@ -247,6 +257,9 @@ impl Node {
     fn finish_batch(&mut self) {
         self.update_touched();
         self.broadcast_if_due();
+        if self.delivery.is_some() {
+            self.check_delivery();
+        }
         while let Some(peer) = self.out.next_acking() {
             if let Some(peer) = self.peers.get_mut(peer) {
                 peer.acks_due(&mut self.out);

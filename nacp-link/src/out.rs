@@ -58,6 +58,7 @@ pub(crate) struct Out {
     interest: Interest,
     is_terminating: bool,
     pub(crate) reports_unsent: bool,
+    pub(crate) reports_unstarted: bool,
     /// The extension level that the node announces.
     pub(crate) wire: WireLevel,
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
@@ -95,6 +96,7 @@ impl Out {
             interest: Interest::NONE,
             is_terminating: false,
             reports_unsent: false,
+            reports_unstarted: false,
             wire: WireLevel::NOTICES,
             refuses_calls: false,
             arena: Arena::default(),
@@ -123,10 +125,15 @@ impl Out {
     fn advance_wall_clock(&mut self) {
         let (start, unix_ms) = self.epoch;
         let elapsed = self.now.saturating_duration_since(start);
-        self.unix_ms =
-            unix_ms + (elapsed.as_secs() as f64 * 1e3 + f64::from(elapsed.subsec_millis()));
+        let elapsed_ms = elapsed.as_secs() as f64 * 1e3 + f64::from(elapsed.subsec_millis());
+        self.unix_ms = self.unix_ms.max(unix_ms + elapsed_ms);
         let remaining = Duration::new(0, 1_000_000 - elapsed.subsec_nanos() % 1_000_000);
         self.next_ms = self.after(remaining).unwrap_or(self.now);
+    }
+
+    /// Gives later messages a greater time than earlier ones. The clock then stands until it is right again.
+    pub(crate) fn tick(&mut self) {
+        self.unix_ms += 1.0;
     }
 
     pub(crate) const fn now(&self) -> Instant {

@@ -333,8 +333,8 @@ impl Peer {
         id
     }
 
-    /// Sends a message that was said on an earlier connection.
-    pub(crate) fn resend_bulk(&mut self, encoded: Encoded, out: &mut Out) {
+    /// Sends an encoded message in the bulk lane.
+    pub(crate) fn send_encoded(&mut self, encoded: Encoded, out: &mut Out) {
         out.outbound_encoded(self.id, &encoded);
         self.submit(encoded, Submitter::Node, out);
     }

@@ -47,6 +47,8 @@ reasons! {
     Discarded = "discarded",
     /// It is an abort that has not reached a worker which may still run the job. Only this process remembers it.
     AbortPending = "abort-pending",
+    /// It was held for an app that did not come online in time, and has not started.
+    Unreachable = "unreachable",
 }
 
 /// Why a send was not queued. Its token never settles.

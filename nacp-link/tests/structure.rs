@@ -139,6 +139,7 @@ fn the_parts_of_a_link_do_not_know_the_link() {
         modules,
         [
             "delivery",
+            "leaving",
             "lifecycle",
             "receive",
             "segments",

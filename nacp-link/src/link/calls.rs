@@ -4,6 +4,7 @@ mod abandoned;
 mod deadlines;
 mod items;
 mod streams;
+mod unstarted;
 
 pub(super) use abandoned::{ABANDON, read_notice};
 pub(super) use items::Items;
@@ -24,15 +25,22 @@ use deadlines::Deadlines;
 use streams::Streams;
 
 #[derive(Debug, Default)]
-#[expect(clippy::box_collection, reason = "it keeps an idle link within 2 KiB")]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
     deadlines: Option<Box<Deadlines>>,
     streams: Streams,
     /// `Some` while a notice of abandoned calls is unanswered.
     abandoned: Option<Box<Abandoned>>,
+    ending: Option<Box<Ending>>,
+}
+
+/// What is known once either side has unregistered.
+#[derive(Debug, Default)]
+struct Ending {
     /// The waiters for the link to be dropped.
-    disconnects: Option<Box<Vec<Token>>>,
+    disconnects: Vec<Token>,
+    /// Whether the app's unregister has listed the requests that it has started.
+    has_listed_started: bool,
 }
 
 /// The waiter for a response.
@@ -41,6 +49,8 @@ pub(super) struct Call {
     pub(super) kind: CallKind,
     pub(super) token: Option<Token>,
     pub(super) deadline: Option<Instant>,
+    /// Whether it is the application's request, and only the app's present session can have started it.
+    pub(super) is_movable: bool,
 }
 
 #[derive(Debug)]
@@ -63,6 +73,7 @@ impl Call {
             kind,
             token: None,
             deadline: None,
+            is_movable: false,
         }
     }
 }
@@ -91,6 +102,9 @@ impl Calls {
     /// Settles a removed call with its response.
     #[inline]
     pub(super) fn complete(&mut self, cx: &Context, call: Call, response: Response, out: &mut Out) {
+        if !response.outcome.is_ok() {
+            call.report_if_unavailable(&response, out);
+        }
         let mut missed = None;
         match call.kind {
             CallKind::Job(items) => missed = items.finish(response.seq),
@@ -197,6 +211,9 @@ impl Calls {
         reason: Undelivered,
         out: &mut Out,
     ) {
+        if record.submitted_at.is_none() {
+            self.report_unstarted(&record.id, out);
+        }
         let token = self.end(cx, &record.id, reason, out);
         if out.reports_unsent
             && record.submitted_at.is_none()
@@ -255,21 +272,22 @@ impl Calls {
             }
         }
         self.streams.forget_closing();
+        if let Some(ending) = &mut self.ending {
+            ending.has_listed_started = false;
+        }
     }
 
     // ---- disconnecting
 
     pub(super) fn await_disconnect(&mut self, token: Option<Token>) {
-        self.disconnects.get_or_insert_default().extend(token);
+        self.ending
+            .get_or_insert_default()
+            .disconnects
+            .extend(token);
     }
 
     pub(super) fn complete_disconnects(&mut self, out: &mut Out) {
-        for token in self
-            .disconnects
-            .take()
-            .into_iter()
-            .flat_map(|tokens| *tokens)
-        {
+        for token in self.ending.take().into_iter().flat_map(|it| it.disconnects) {
             out.delivered(Some(token));
         }
     }

@@ -55,6 +55,11 @@ impl Link {
             Undelivered::PeerGone
         };
         out.timers.clear(&mut self.alarm);
+        if cause == Cause::Unregistered && self.gateway().is_some() {
+            // Late copies of these requests must be older than any of the next link.
+            out.tick();
+        }
+        self.give_back(reason, out);
         self.calls
             .fail_all(&self.cx, self.outbound.drain(), reason, out);
         self.calls.reject_all(&self.cx, reason, out);
@@ -173,6 +178,9 @@ impl Link {
         calls.fail_all(cx, outbound.drain_obsolete(epoch, &lost), reason, out);
         for id in &lost {
             calls.reject(cx, id, reason, out);
+        }
+        for id in outbound.transmitted() {
+            calls.pin(id);
         }
         calls.begin_session();
         for id in &subscriptions {

@@ -164,6 +164,30 @@ impl Outbound {
         self.outbox.drain()
     }
 
+    fn records(&self) -> impl Iterator<Item = &Record> {
+        self.outbox.iter().map(|(_, record)| record)
+    }
+
+    pub(crate) fn responses(&self) -> impl Iterator<Item = &Record> {
+        self.records()
+            .filter(|record| record.message_type == MessageType::Response)
+    }
+
+    /// Returns the records that a transport has seen.
+    pub(super) fn transmitted(&self) -> impl Iterator<Item = &MessageId> {
+        self.records()
+            .filter_map(|record| record.submitted_at.map(|_| &record.id))
+    }
+
+    /// Returns the lowest `t` of the requests that the link may still send.
+    pub(crate) fn oldest_time(&self, out: &Out) -> Option<f64> {
+        let mut records = self.records();
+        match records.find(|record| record.message_type == MessageType::Request) {
+            Some(oldest) => out::read(&oldest.encoded)?.time,
+            None => Some(out.unix_ms()),
+        }
+    }
+
     /// A new instance of the app has received nothing, so accepted records may be replayed to it.
     pub(super) fn forget_accepted(&mut self) {
         self.outbox.forget_accepted();

@@ -43,6 +43,7 @@ impl Link {
             },
             token: Some(token),
             deadline: request.limit.and_then(|timeout| out.after(timeout)),
+            is_movable: true,
         };
         if opens_streams(request.kind, &request.target) && self.exempts_opening() {
             cold_path();
@@ -76,16 +77,6 @@ impl Link {
         self.enqueue(signal_body(request, signal), Rank::Usual, token, out)
     }
 
-    pub(super) fn send_unregister(&mut self, out: &mut Out) {
-        // It is small and never waits for capacity, so it cannot be refused.
-        let call = Call::internal(CallKind::Unregister);
-        let _ = self.call(Body::Unregister, Rank::Exempt, call, out);
-    }
-
-    pub(crate) fn is_unregister(&self, id: &MessageId) -> bool {
-        self.calls.is_unregister(id)
-    }
-
     // ---- subscriptions
 
     /// Returns the subscription's number.
@@ -100,6 +91,7 @@ impl Link {
             kind: CallKind::Subscribe,
             token: Some(token),
             deadline: out.after(self.cx.config.response_timeout),
+            is_movable: false,
         };
         let id = self.call(subscribe_body(pattern), Rank::Usual, call, out)?;
         Ok(self.calls.streams_mut().open(id, pattern.clone()))
@@ -151,6 +143,7 @@ impl Link {
             kind: CallKind::Unsubscribe(id.clone()),
             token,
             deadline: token.and_then(|_| out.after(self.cx.config.response_timeout)),
+            is_movable: false,
         };
         let body = Body::Unsubscribe { target_sub_id: id };
         if let Err(Refused::Undelivered(reason)) = self.call(body, Rank::Exempt, call, out) {
@@ -166,7 +159,9 @@ impl Link {
             return;
         };
         let is_acknowledged = !self.outbound.holds(&id);
-        self.outbound.cancel(&id);
+        if self.outbound.cancel(&id) {
+            self.calls.report_unstarted(&id, out);
+        }
         let token = self.calls.end(&self.cx, &id, Undelivered::Timeout, out);
         if is_acknowledged {
             out.unanswered(token, Undelivered::Timeout);

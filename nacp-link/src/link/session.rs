@@ -6,11 +6,13 @@ mod sentinel;
 
 pub(crate) use introduction::{Introduction, Stamp};
 
-use nacp_proto::{AppId, Decl, LinkId, Native, Payload, PeerInfo};
+use nacp_proto::{
+    AppId, Decl, Decoded, EnvelopeRef, LinkId, MessageType, Native, Payload, PeerInfo,
+};
 
 use super::memory::cost_of_decl;
 use crate::legacy_wire::LegacySession;
-use crate::out::Out;
+use crate::out::{self, Out};
 use crate::wire_level::WireLevel;
 use crate::{PeerId, RunningId};
 use early::Early;
@@ -33,6 +35,8 @@ pub(crate) struct Session {
     /// Other connections that have registered as this app. They take over unless the present one answers a challenge.
     claims: Vec<PeerId>,
     introduction: Introduction,
+    /// The app no longer sends a request whose `t` is lower.
+    since: f64,
     early: Option<Box<Early>>,
     sentinel: Sentinel,
     legacy: Option<Box<LegacySession>>,
@@ -63,6 +67,7 @@ impl Session {
             epoch: 0,
             claims: Vec::new(),
             introduction: Introduction::default(),
+            since: f64::NEG_INFINITY,
             early: None,
             sentinel: Sentinel::default(),
             legacy: None,
@@ -85,6 +90,7 @@ impl Session {
                 Continuity::Restarted
             }
         };
+        self.since = f64::NEG_INFINITY;
         self.begin_epoch();
         continuity
     }
@@ -108,6 +114,18 @@ impl Session {
 
     pub(super) const fn begin_generation(&mut self) {
         self.generation = self.generation.wrapping_add(1);
+    }
+
+    pub(crate) const fn advance_since(&mut self, since: f64) {
+        self.since = self.since.max(since);
+    }
+
+    /// Returns whether a relayed message is a late copy of a request that has ended, and may have moved (specification, 9.2.13).
+    pub(crate) fn is_late_request(&self, decoded: &Decoded) -> bool {
+        let EnvelopeRef { id, time, .. } = decoded.envelope();
+        time.is_some_and(|time| time < self.since)
+            && decoded.message_type() == Some(MessageType::Request)
+            && !out::is_aside(id)
     }
 
     // ---- takeover

@@ -20,6 +20,7 @@ impl Node {
                 Timer::Acks => self.out.acks_due(),
                 Timer::Beats => self.out.beats_due(),
                 Timer::Fabric => self.fabric_due(at),
+                Timer::Delivery => self.check_delivery(),
                 Timer::Node => self.termination_due(),
             }
             self.update_touched();

@@ -1,6 +1,10 @@
 //! Disconnecting and termination (specification, sections 4.5 and 12).
 
+use nacp_proto::Body;
+
 use super::*;
+use crate::RunningId;
+use crate::farewell::Farewell;
 
 /// The progress of a shutdown.
 #[derive(Debug)]
@@ -20,6 +24,14 @@ impl Node {
     /// the protocol's own `NApp.` abilities are not affected.
     pub const fn refuse_calls(&mut self) {
         self.out.refuses_calls = true;
+    }
+
+    /// Promises that an unanswered request has not started and never will. An unregister then gives it back to its caller.
+    pub fn set_unstarted(&mut self, running: &RunningId) {
+        let link = self.links.get_mut(running.link);
+        if let Some(link) = link.filter(|link| link.session().is_current(running)) {
+            link.set_unstarted(&running.request);
+        }
     }
 
     /// Unregisters from an app after the messages already queued, and cancels any connection attempt. New sends fail
@@ -45,7 +57,23 @@ impl Node {
         };
         link.leave(token, &mut self.out);
         if link.state() != LinkState::Online {
+            self.leave_half_open(key);
             self.drop_link(key, Cause::Disconnecting);
+        }
+    }
+
+    /// An app whose introduction we have answered is online before we are, and may have sent requests.
+    fn leave_half_open(&mut self, key: LinkKey) {
+        if let Some(link) = self.links.get(key)
+            && !link.session().is_identified()
+            && let Some(gateway) = link.session().introduction().half_open_by()
+            && let Some(peer) = self.links.own_peer(gateway)
+            && let Some(peer) = self.peers.get_mut(peer)
+        {
+            let id = self.out.id();
+            let message = self.out.message(id, link.app(), Body::Unregister);
+            let farewell = Farewell::payload(link.session().id(), Some(Vec::new()));
+            peer.send_encoded(message.encode_with_payload(&farewell), &mut self.out);
         }
     }
 
@@ -141,6 +169,7 @@ impl Node {
         for token in tokens {
             self.out.delivered(Some(token));
         }
+        self.check_delivery();
         self.broadcast_changes();
         if let Some(mut fabric) = self.fabric.take() {
             fabric.clear_alarm(&mut self.out);

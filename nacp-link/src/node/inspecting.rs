@@ -74,6 +74,24 @@ impl Node {
         })
     }
 
+    /// Returns whether the node routes through any gateway, native or foreign, online or offline.
+    pub fn has_gateway(&self) -> bool {
+        !self.gateways.all().is_empty()
+    }
+
+    /// Returns how long an offline link is kept.
+    pub fn reconnect_grace(&self) -> Duration {
+        self.config.reconnect_grace
+    }
+
+    /// Returns the most that a link's backlog holds.
+    pub fn backlog_caps(&self) -> Load {
+        Load {
+            count: self.config.queue_max_count,
+            bytes: self.config.queue_max_bytes,
+        }
+    }
+
     /// Whether it forwards messages between other apps.
     pub fn is_gateway(&self) -> bool {
         self.config.is_gateway

@@ -4,9 +4,11 @@ use std::hint::cold_path;
 
 use super::gateway::lane_of;
 use super::*;
+use crate::farewell::Farewell;
 use crate::link::{HEARTBEAT, SEGMENT};
 use crate::peer::RECEIPT;
 use crate::report::{MessageReport, Reason};
+use bytes::Bytes;
 use nacp_proto::{
     Body, Decoded, EnvelopeRef, Message, MessageType, Payload, RequestKind, Response,
 };
@@ -33,7 +35,7 @@ impl Node {
             if let Stage::Bound(link) = *known.stage()
                 && self.is_direct(link, &inbound.decoded)
             {
-                if self.screen(peer, link, link, &inbound.decoded, is_compact)
+                if self.screen(peer, link, link, &inbound, is_compact)
                     && let Decoded::Message(message) = inbound.decoded
                 {
                     self.pass_to_link(peer, link, message);
@@ -142,7 +144,7 @@ impl Node {
             (true, true) if is_register => {
                 self.refresh_register(peer, bound, inbound.decoded);
             }
-            (true, true) => self.handle(peer, bound, bound, inbound.decoded, is_compact),
+            (true, true) => self.handle(peer, bound, bound, inbound, is_compact),
             // The destination might not read it, and would close its connection.
             (true, false) if is_compact => self.drop_relayed(Some(peer), &inbound.decoded),
             (true, false) => self.relay(peer, bound, inbound),
@@ -155,7 +157,7 @@ impl Node {
                 if let Some(introduced) = introduced {
                     self.handle_introduction(introduced);
                 } else if let Some(key) = self.source_behind(peer, bound, &inbound) {
-                    self.handle(peer, bound, key, inbound.decoded, false);
+                    self.handle(peer, bound, key, inbound, false);
                 }
             }
         }
@@ -167,11 +169,11 @@ impl Node {
         peer: PeerId,
         bound: LinkKey,
         key: LinkKey,
-        decoded: Decoded,
+        inbound: Inbound,
         is_compact: bool,
     ) {
-        if self.screen(peer, bound, key, &decoded, is_compact)
-            && let Decoded::Message(message) = decoded
+        if self.screen(peer, bound, key, &inbound, is_compact)
+            && let Decoded::Message(message) = inbound.decoded
         {
             self.pass_to_link(peer, key, message);
         }
@@ -193,14 +195,15 @@ impl Node {
         peer: PeerId,
         bound: LinkKey,
         key: LinkKey,
-        decoded: &Decoded,
+        inbound: &Inbound,
         is_compact: bool,
     ) -> bool {
+        let Inbound { bytes, decoded } = inbound;
         if !self.acknowledge(peer, key, decoded, is_compact) {
             return false;
         }
         match decoded {
-            Decoded::Message(message) => return !self.intercept(peer, bound, key, message),
+            Decoded::Message(message) => return !self.intercept(peer, bound, key, message, bytes),
             Decoded::Malformed(malformed) => {
                 cold_path();
                 if let Some(link) = self.links.get_mut(key) {
@@ -296,7 +299,14 @@ impl Node {
 
     /// Handles what concerns more than one link. Returns `false` if the message is the link's.
     #[inline]
-    fn intercept(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, message: &Message) -> bool {
+    fn intercept(
+        &mut self,
+        peer: PeerId,
+        bound: LinkKey,
+        key: LinkKey,
+        message: &Message,
+        bytes: &Bytes,
+    ) -> bool {
         match &message.body {
             Body::Request {
                 kind: RequestKind::Ability,
@@ -309,7 +319,7 @@ impl Node {
             },
             Body::Response(response) => return self.introduction_answered(bound, key, response),
             Body::Notify { .. } => return bound == key && self.handle_presence(key, message),
-            Body::Unregister => self.handle_unregister(peer, key, message),
+            Body::Unregister => self.handle_unregister(peer, key, message, bytes),
             Body::Request { .. }
             | Body::Register(_)
             | Body::Subscribe { .. }
@@ -343,12 +353,17 @@ impl Node {
 
     /// The app leaves: it gets its answer, and nothing more of it is handled.
     #[cold]
-    fn handle_unregister(&mut self, peer: PeerId, key: LinkKey, message: &Message) {
+    fn handle_unregister(&mut self, peer: PeerId, key: LinkKey, message: &Message, bytes: &Bytes) {
         let Some(known) = self.peers.get_mut(peer) else {
             return;
         };
         let response = Response::ok(message.id.clone(), Payload::empty());
         known.send_control(&message.from, Body::Response(response), &mut self.out);
+        if let Some((link, farewell)) = self.links.get_mut(key).zip(Farewell::read(bytes))
+            && !link.handle_farewell(&farewell)
+        {
+            return;
+        }
         if self.links.own_peer(key) == Some(peer) {
             let stage = Stage::Unregistered {
                 link: key,

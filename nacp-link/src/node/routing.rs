@@ -132,6 +132,9 @@ impl Node {
             self.introduce_if_idle(from, gateway);
             return None;
         }
+        if known.is_some_and(|link| link.session().is_late_request(decoded)) {
+            return None;
+        }
         if self.config.admittance == Admittance::Ask && known.is_none() {
             // A foreign app does not introduce itself, so no policy has seen it.
             self.reject(peer, decoded, Reason::NotRegistered);

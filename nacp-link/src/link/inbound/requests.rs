@@ -6,13 +6,14 @@ use hashbrown::hash_map::Entry;
 use nacp_proto::{Envelope, MessageId, MessageType, RequestKind, Response, Signal, Text};
 
 use super::{Inbound, Progress};
+use crate::ids::sorted_ids;
 use crate::link::context::Context;
 use crate::link::memory::cost_of_headers;
 use crate::out::Out;
 use crate::peer::MAX_OVERTAKEN;
 use crate::report::{MessageReport, Reason, Subject};
 use crate::request::opens_streams;
-use crate::{Answer, Event, Requested, Undelivered, Wish};
+use crate::{Answer, Event, Requested, Tell, Undelivered, Wish};
 
 /// A request that one of our handlers is serving.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub(crate) struct Running {
     has_streams: bool,
     /// Whether a limit other than `max_requests` bounds it.
     is_exempt: bool,
+    /// Whether the driver has promised never to start it.
+    is_unstarted: bool,
     /// Its bytes that the app's connection is not charged for.
     retained: u64,
     /// The session's epoch in which it arrived.
@@ -126,6 +129,7 @@ impl Inbound {
             kind,
             has_streams: opens_streams(kind, target),
             is_exempt: false,
+            is_unstarted: false,
             retained,
             epoch: cx.session.epoch(),
             items: 0,
@@ -155,6 +159,8 @@ impl Inbound {
         } else if out.refuses_calls && kind == RequestKind::Ability && !target.starts_with("NApp.")
         {
             Some("the app is shutting down and accepts no more calls")
+        } else if cx.state.is_leaving() && Tell::of(Some(target)).is_none() {
+            Some("the app has unregistered and starts no more requests")
         } else {
             None
         }
@@ -173,6 +179,17 @@ impl Inbound {
             self.exempt -= usize::from(std::mem::replace(&mut running.is_exempt, is_exempt));
             self.exempt += usize::from(is_exempt);
         }
+    }
+
+    pub(crate) fn set_unstarted(&mut self, request: &MessageId) {
+        if let Some(running) = self.running.get_mut(request) {
+            running.is_unstarted = true;
+        }
+    }
+
+    /// Returns the unanswered requests that may have started.
+    pub(crate) fn started(&self) -> Vec<MessageId> {
+        sorted_ids(&self.running, |_, running| !running.is_unstarted)
     }
 
     /// Fails if the request has finished or is not a job.

@@ -69,7 +69,7 @@ impl Liveness {
         if !delay.is_overtaken && !is_within(delay.marked, cx.config.ack_timeout, out.now()) {
             delay.marked = Some(out.now());
             let message = out.message(id.clone(), &cx.app, heartbeat::request(out));
-            route.resend_bulk(message.encode(), out);
+            route.send_encoded(message.encode(), out);
         }
         delay.is_overtaken
     }

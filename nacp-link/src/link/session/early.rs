@@ -3,7 +3,7 @@
 //! Release 0.1 uses the ids of a native app but never introduces itself. Only the answer shows whether such a message is
 //! valid, or was sent by a native app on a link that we have dropped.
 
-use nacp_proto::{Decoded, Inbound, Message};
+use nacp_proto::{Inbound, Message};
 
 use super::Session;
 use crate::Config;
@@ -33,11 +33,14 @@ impl Session {
     }
 
     /// Empties the buffer. Returns its messages in order if the app turned out to be foreign.
-    pub(crate) fn take_early(&mut self) -> Vec<Decoded> {
+    pub(crate) fn take_early(&mut self) -> Vec<Inbound> {
         let early = self.early.take().map(|early| *early).unwrap_or_default();
-        let valid = early.messages.iter().filter(|_| self.is_foreign());
+        let valid = early.messages.into_iter().filter(|_| self.is_foreign());
         valid
-            .filter_map(|bytes| Message::decode(bytes).ok())
+            .filter_map(|bytes| {
+                let decoded = Message::decode(&bytes).ok()?;
+                Some(Inbound { bytes, decoded })
+            })
             .collect()
     }
 }

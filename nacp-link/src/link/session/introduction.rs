@@ -8,9 +8,8 @@ use nacp_proto::{Instance, MessageId};
 
 use crate::ids::LinkKey;
 
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_DOUBLED: Duration = Duration::from_secs(4);
-const STEADY_PAUSE: Duration = Duration::from_secs(10);
+/// The seconds between introductions. The last pause repeats.
+const PAUSES: [u64; 4] = [1, 2, 4, 10];
 
 /// The introductions that are remembered. On a slow connection, retries follow before the first response arrives.
 const MAX_SENT: usize = 16;
@@ -38,7 +37,8 @@ pub(crate) struct Introduction {
     is_unanswered: bool,
     /// When the next is due while the app is offline.
     next: Option<Instant>,
-    pause: Option<Duration>,
+    /// The position in [`PAUSES`].
+    pause: u8,
     /// The round-robin position among the online gateways.
     turn: usize,
     /// Gateways that do not know the app.
@@ -50,7 +50,7 @@ pub(crate) struct Introduction {
 impl Introduction {
     /// Schedules an introduction now, and resets the backoff.
     pub(crate) fn begin(&mut self, now: Instant) {
-        (self.next, self.pause) = (Some(now), None);
+        (self.next, self.pause) = (Some(now), 0);
     }
 
     /// As [`begin`](Self::begin), and ignores the responses to earlier ones.
@@ -77,13 +77,8 @@ impl Introduction {
 
     /// Records an introduction, and schedules its retry. Returns the gateway of the last one if that is unanswered.
     pub(crate) fn sent(&mut self, now: Instant, id: MessageId, by: LinkKey) -> Option<LinkKey> {
-        let pause = self.pause.unwrap_or(FIRST_PAUSE);
-        self.next = now.checked_add(pause);
-        self.pause = Some(if pause < LONGEST_DOUBLED {
-            pause * 2
-        } else {
-            STEADY_PAUSE
-        });
+        self.next = now.checked_add(Duration::from_secs(PAUSES[usize::from(self.pause)]));
+        self.pause = (self.pause + 1).min(PAUSES.len() as u8 - 1);
         self.turn = self.turn.wrapping_add(1);
         let unanswered = self.unanswered_by();
         if self.sent.len() == MAX_SENT {
@@ -119,6 +114,11 @@ impl Introduction {
     pub(crate) fn unanswered_by(&self) -> Option<LinkKey> {
         let latest = self.sent.back().filter(|_| self.is_unanswered);
         latest.map(|(_, by)| *by)
+    }
+
+    /// Returns the gateway through which the app has yet to answer, although it has introduced itself.
+    pub(crate) fn half_open_by(&self) -> Option<LinkKey> {
+        self.received.and_then(|_| self.unanswered_by())
     }
 
     /// Returns which of the online gateways to try next.

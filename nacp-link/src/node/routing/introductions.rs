@@ -4,6 +4,9 @@ use std::hint::cold_path;
 
 use super::*;
 use nacp_proto::{Decoded, RequestKind, Response, Text};
+use serde::{Deserialize, Serialize};
+
+use crate::legacy_wire::extend;
 
 /// The ability by which apps behind a gateway introduce themselves.
 pub(crate) const INTRODUCE: &str = "NApp.introduce";
@@ -17,6 +20,12 @@ pub(crate) struct Introduced {
     pub(crate) peer: PeerId,
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
+}
+
+/// The key of an introduction's response that tells late copies of requests from current ones.
+#[derive(Serialize, Deserialize)]
+struct Since {
+    since: f64,
 }
 
 impl Node {
@@ -126,9 +135,11 @@ impl Node {
                 self.send_introduction(key, Some(*gateway));
             }
         }
-        if let Some(id) = self.links.get(key).map(|link| link.session().id()) {
-            let payload = self.own_info(Some(id)).to_introduction();
-            let response = Response::ok(introduced.id.clone(), payload);
+        if let Some(link) = self.links.get(key) {
+            let payload = self.own_info(Some(link.session().id())).to_introduction();
+            let since = link.outbound().oldest_time(&self.out);
+            let extended = since.and_then(|since| extend(&payload, &Since { since }));
+            let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));
             self.answer_introduction(&introduced, response);
         }
     }
@@ -185,14 +196,15 @@ impl Node {
             let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
             if is_small && link.own_peer().is_none() && !is_there {
-                self.bind_by(key, gateway, info);
+                let since = info.native.and_then(|_| response.payload.decode().ok());
+                self.bind_by(key, gateway, info, since);
             }
         }
         true
     }
 
     /// Identifies an app from its response to our introduction.
-    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo) {
+    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo, since: Option<Since>) {
         let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
             return;
         };
@@ -202,6 +214,9 @@ impl Node {
             }
         } else if let Some(link) = self.links.get_mut(key) {
             let resumed = link.identify(info, &mut self.out);
+            if let Some(Since { since }) = since {
+                link.session_mut().advance_since(since);
+            }
             self.come_online_by(key, gateway, resumed);
         }
     }
@@ -220,8 +235,8 @@ impl Node {
         let first = interval.and_then(|interval| self.out.after(interval));
         if let (Some(route), Some(link)) = (route, self.links.get_mut(key)) {
             link.come_online(route, resumed, first, &mut self.out);
-            for decoded in link.session_mut().take_early() {
-                self.handle(route.peer, gateway, key, decoded, false);
+            for inbound in link.session_mut().take_early() {
+                self.handle(route.peer, gateway, key, inbound, false);
             }
         }
     }

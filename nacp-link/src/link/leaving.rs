@@ -1,0 +1,106 @@
+//! The unregister in both directions, with the requests that it gives back (specification, 4.5 and 4.9).
+
+use std::time::Instant;
+
+use nacp_proto::{Body, MessageId, Payload};
+use nacp_queue::Rank;
+
+use super::Link;
+use super::calls::{Call, CallKind};
+use super::state::State;
+use crate::Undelivered;
+use crate::answer::is_unavailable;
+use crate::farewell::Farewell;
+use crate::out::{self, Out};
+use crate::report::Reason;
+
+/// The bytes of an unregister beside its payload, with the longest app ids.
+const ENVELOPE: usize = 640;
+
+impl Link {
+    pub(super) fn send_unregister(&mut self, out: &mut Out) {
+        // It is small and never waits for capacity, so it cannot be refused.
+        let call = Call::internal(CallKind::Unregister);
+        if self.cx.session.is_foreign() {
+            return drop(self.call(Body::Unregister, Rank::Exempt, call, out));
+        }
+        self.flush_events(out);
+        let farewell = self.farewell(out);
+        if let Some(id) = self.outbound.push_unregister(&self.cx, &farewell, out) {
+            self.calls.insert(id, call);
+        }
+    }
+
+    pub(crate) fn is_unregister(&self, id: &MessageId) -> bool {
+        self.calls.is_unregister(id)
+    }
+
+    fn farewell(&self, out: &Out) -> Payload {
+        let link = self.cx.session.id();
+        let whole = Farewell::payload(link, self.started(out));
+        if (whole.len() + ENVELOPE) as u64 > self.max_message_bytes() {
+            return Farewell::payload(link, None);
+        }
+        whole
+    }
+
+    /// Returns the app's requests that may have started, and for which it may still be waiting. `None` if some are forgotten.
+    fn started(&self, out: &Out) -> Option<Vec<MessageId>> {
+        // No other policy evicts a response.
+        let evictions = [
+            Reason::FifoEvicted,
+            Reason::PendingOverflow,
+            Reason::MemoryMax,
+        ];
+        if self.cx.config.is_strict() && evictions.iter().any(|it| out.totals.count_of(*it) > 0) {
+            return None;
+        }
+        let mut started = self.inbound.started();
+        for record in self.outbound.responses() {
+            if let Body::Response(response) = out::read(&record.encoded)?.body
+                && !is_unavailable(&response)
+            {
+                started.push(response.parent_id);
+            }
+        }
+        Some(started)
+    }
+
+    pub(crate) fn set_unstarted(&mut self, request: &MessageId) {
+        self.inbound.set_unstarted(request);
+    }
+
+    /// Reads the app's unregister. Returns `false` if it is a late copy from an earlier link.
+    pub(crate) fn handle_farewell(&mut self, farewell: &Farewell) -> bool {
+        let Some(native) = self.cx.session.native() else {
+            return true;
+        };
+        let is_current = farewell.ends(native.link);
+        if is_current && let Some(started) = &farewell.started {
+            self.calls.handle_started(started);
+        }
+        is_current
+    }
+
+    /// Settles the requests that the app's unregister has given back. They precede their signals, which can then move with them.
+    pub(super) fn give_back(&mut self, reason: Undelivered, out: &mut Out) {
+        for id in self.calls.given_back(out) {
+            // `fail` reports those that were never transmitted.
+            if !self.outbound.is_unsent(&id) {
+                self.calls.report_unstarted(&id, out);
+            }
+            match self.outbound.remove(&id) {
+                Some(record) => self.calls.fail(&self.cx, record, reason, out),
+                None => self.calls.reject(&self.cx, &id, reason, out),
+            }
+        }
+    }
+
+    /// Returns when an offline link lost its route. `None` also if the grace period has no end.
+    pub(crate) fn offline_since(&self) -> Option<Instant> {
+        let State::Offline { grace } = self.cx.state else {
+            return None;
+        };
+        grace?.checked_sub(self.cx.config.reconnect_grace)
+    }
+}

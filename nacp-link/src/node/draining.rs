@@ -1,0 +1,70 @@
+//! The wait for responses to be delivered before a shutdown (specification, 12.4).
+
+use super::*;
+
+/// An app that is offline for longer is not waited for. Among many apps one is always gone, and would prolong every deploy.
+const SHORT_OUTAGE: Duration = Duration::from_secs(15);
+
+#[derive(Debug)]
+pub(super) struct Delivery {
+    tokens: Vec<Token>,
+    /// Later responses are refusals, of which a busy app would always have one under way.
+    responses: Vec<(LinkKey, MessageId)>,
+    began: Instant,
+    alarm: Alarm,
+}
+
+impl Node {
+    /// Settles the token when the responses that are queued now have been acknowledged, or their links have been dropped or
+    /// offline for 15 s. That is noticed in [`poll_transmit`](Self::poll_transmit).
+    pub fn wait_delivered(&mut self, now: Instant, token: Token) {
+        self.out.set_now(now);
+        let mut responses = Vec::new();
+        for (key, link) in self.links.iter_mut() {
+            let before = responses.len();
+            responses.extend(link.outbound().responses().map(|it| (key, it.id.clone())));
+            if responses.len() > before
+                && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
+            {
+                // The app would otherwise defer its ACKs for up to 500 ms.
+                link.probe(peer, &mut self.out);
+            }
+        }
+        let delivery = self.delivery.get_or_insert_with(|| {
+            Box::new(Delivery {
+                tokens: Vec::new(),
+                responses: Vec::new(),
+                began: self.out.now(),
+                alarm: Alarm::of(Timer::Delivery),
+            })
+        });
+        delivery.tokens.push(token);
+        delivery.responses = responses;
+        self.check_delivery();
+    }
+
+    #[cold]
+    pub(super) fn check_delivery(&mut self) {
+        let Some(delivery) = &mut self.delivery else {
+            return;
+        };
+        self.out.timers.clear(&mut delivery.alarm);
+        while let Some((key, id)) = delivery.responses.last() {
+            let link = self.links.get(*key);
+            if let Some(link) = link.filter(|link| link.outbound().is_unacknowledged(id)) {
+                if link.state() == LinkState::Online {
+                    return;
+                }
+                let limit = link.offline_since().unwrap_or(delivery.began) + SHORT_OUTAGE;
+                if limit > self.out.now() {
+                    return self.out.timers.set(&mut delivery.alarm, Some(limit));
+                }
+            }
+            delivery.responses.pop();
+        }
+        for token in &delivery.tokens {
+            self.out.delivered(Some(*token));
+        }
+        self.delivery = None;
+    }
+}
