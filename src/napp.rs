@@ -528,11 +528,12 @@ impl NApp {
         self.driver().finish_jobs(limit).await;
     }
 
-    /// Waits up to `limit` for running jobs and ability calls, then [terminates](Self::terminate).
-    /// Use it to replace a worker or a server.
+    /// Waits up to `limit` for running jobs and ability calls, and for their callers to acknowledge the results, then
+    /// [terminates](Self::terminate). A caller that has been offline for 15 s is not waited for. Use it to replace a worker or a server.
     ///
     /// No more jobs start. Ability calls are served until the jobs have ended; later ones are refused, and
-    /// [`request_any`](Self::request_any) takes them elsewhere. Running calls are not interrupted, so a long poll
+    /// [`request_any`](Self::request_any) takes them elsewhere. [`forever`](Connect::forever) holds them for the next
+    /// instance. Running calls are not interrupted, so a long poll
     /// lasts until `limit`. A handler that calls this does not wait for its own ability call.
     ///
     /// [Stored](crate::Builder::jobs) jobs are interrupted and may write a final checkpoint. They

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use nacp_link::{Settlement, StreamEnd};
+use nacp_link::{Settlement, StreamEnd, Undelivered};
 use nacp_proto::{AppId, Outcome, Payload, PayloadReadError, Text};
 use nacp_runtime::{Driver, EventStream, SubscribeError};
 use serde::de::DeserializeOwned;
@@ -67,7 +67,7 @@ impl Notification {
 ///
 /// A subscription survives reconnects. Events emitted in the meantime are delivered if they fit in
 /// the publisher's queue; [`missed`](field@Notification::missed) counts the rest. It is renewed if
-/// the publisher has lost it, and ends when the link is dropped.
+/// the publisher has lost it, and ends when the link is dropped, except under [`forever`](crate::Connect::forever).
 ///
 /// Dropping it unsubscribes.
 #[derive(Debug)]
@@ -84,6 +84,11 @@ impl Subscription {
         pattern: &str,
     ) -> Result<Self, SubscribeError> {
         let (stream, response) = driver.subscribe(to, pattern.into()).await?;
+        if response.undelivered() == Some(Undelivered::Unreachable) {
+            return Err(SubscribeError::Unreachable(
+                driver.why_unreachable(stream.source().0),
+            ));
+        }
         granted(response).map(|()| Self { stream })
     }
 

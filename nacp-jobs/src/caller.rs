@@ -2,6 +2,7 @@
 
 mod balancing;
 mod call;
+mod holding;
 mod inputs;
 mod parts;
 mod release;
@@ -13,23 +14,21 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, Refused, RunningId, Token, Undelivered};
+use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Payload, RequestKind, Signal};
 
 use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
-use crate::io::{Alarm, Io, Timer, backoff, is_transient};
+use crate::io::{Alarm, Io, PROBE, Timer, backoff, is_transient};
 use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::Submission;
 use crate::wire::Status;
 use call::{Call, Holder};
+pub(crate) use holding::{HoldNote, is_holdable};
 pub(crate) use inputs::CallerInputs;
 use release::{Detached, Loss};
 use state::{Input, State};
-
-/// The delays between attempts to reach a worker that has no link.
-const PROBE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
 
 /// The shortest interval at which a hub may ask to be probed.
 const MIN_WATCH: Duration = Duration::from_secs(1);
@@ -82,6 +81,7 @@ pub(crate) struct Caller {
     routes: HashMap<AppId, Route>,
     due: SortedSet<AppId>,
     notes: VecDeque<(CallId, Note)>,
+    hold_notes: VecDeque<(CallId, HoldNote)>,
     /// The losses that have been reported to the driver, until it reads them or releases their calls.
     unread: HashMap<CallId, Loss>,
     detached: Detached,
@@ -197,7 +197,7 @@ impl Caller {
     }
 
     pub(crate) fn has_notes(&self) -> bool {
-        !self.notes.is_empty()
+        !self.notes.is_empty() || !self.hold_notes.is_empty()
     }
 
     pub(crate) fn poll_note(&mut self) -> Option<(CallId, Note)> {
@@ -301,6 +301,10 @@ impl Caller {
         } else if is_due && !call.has_key() {
             // Without a key a retry waits in the link's backlog, and ends with the link.
             match call.send(io, id) {
+                Err(Refused::Undelivered(reason @ Undelivered::NoRoute)) if call.is_holdable => {
+                    self.hold(io, id, Settlement::Undelivered(reason));
+                    return Ok(());
+                }
                 Err(Refused::Undelivered(reason)) => {
                     self.finish(io, id, Outcome::Unanswered(reason))
                 }
@@ -415,6 +419,7 @@ impl Caller {
             Outcome::Unanswered(reason) => Some(reason),
             Outcome::TimedOutAfterRefusal(_) => Some(Undelivered::Timeout),
             Outcome::NoWorker => Some(Undelivered::NoRoute),
+            Outcome::Unreachable(_) => Some(Undelivered::Unreachable),
         };
         self.note(
             id,
@@ -428,6 +433,9 @@ impl Caller {
             return;
         };
         self.detached.remove(id, call);
+        if std::mem::take(&mut call.is_holdable) {
+            self.hold_notes.push_back((id, HoldNote::Finished));
+        }
         call.signals
             .fail(io, failure.unwrap_or(Undelivered::Discarded));
         // A refused request has not reached the job.

@@ -1,5 +1,7 @@
 //! The node together with the job machines.
 
+mod calling;
+mod holding;
 mod hub;
 mod lazy;
 mod reserved;
@@ -19,6 +21,7 @@ use crate::config::Config;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, DispatcherInputs, Parts};
 use crate::effect::Outcome;
+use crate::holder::Holder;
 use crate::hub::HubInputs;
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Io;
@@ -34,7 +37,8 @@ use startup::Startup;
 
 /// A [`Node`] with jobs, dispatching and membership. It performs no I/O and reads no clock.
 ///
-/// Connections, messages, ability calls and subscriptions go straight to [`node_mut`](Self::node_mut). Use
+/// Connections, messages, ability calls and subscriptions go straight to [`node_mut`](Self::node_mut), the last two
+/// unless they are to be [held](Self::hold). Use
 /// [`poll_effect`](Self::poll_effect), [`poll_timeout`](Self::poll_timeout) and
 /// [`handle_timeout`](Self::handle_timeout) in place of the node's own.
 ///
@@ -48,6 +52,8 @@ pub struct Endpoint {
     caller: LazyCaller,
     /// Created for the first call that names no worker.
     dispatcher: Option<Box<dyn DispatcherInputs>>,
+    /// Created for the first peer that requests wait for.
+    holder: Option<Box<Holder>>,
     streams: Lazy<Streams>,
     directory: Directory,
     announcer: Announcer,
@@ -63,12 +69,15 @@ pub struct Endpoint {
     has_terminated: bool,
     /// The token that is about to settle for a message that was never transmitted.
     unsent: Option<Token>,
+    /// The same for a request that has not started.
+    unstarted: Option<Token>,
 }
 
 impl Endpoint {
     /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
         node.report_unsent();
+        node.report_unstarted();
         let (limits, window) = (config.clone(), config.stream_window);
         Self {
             feed: node.is_gateway().then(|| Box::new(Feed::new(now, unix))),
@@ -78,6 +87,7 @@ impl Endpoint {
             streams: lazy(move || Streams::new(window)),
             caller: LazyCaller::default(),
             dispatcher: None,
+            holder: None,
             directory: Directory::new(now),
             announcer: Announcer::default(),
             config,
@@ -87,6 +97,7 @@ impl Endpoint {
             has_stream_work: false,
             has_terminated: false,
             unsent: None,
+            unstarted: None,
         }
     }
 
@@ -372,130 +383,5 @@ impl Endpoint {
     pub fn wait_idle(&mut self, now: Instant, token: Token) {
         self.touch(now);
         self.worker.wait_idle(token);
-    }
-}
-
-/// The caller. Each call must be [released](Self::release) or [cancelled](Self::cancel), before or after it finishes.
-impl Endpoint {
-    /// Submits a job to the worker that its request names. That may be this app if its hub owns the name.
-    ///
-    /// # Errors
-    ///
-    /// As [`Node::request`]. Nothing is left behind.
-    pub fn submit(&mut self, now: Instant, submission: &Submission) -> Result<CallId, Refused> {
-        self.touch(now);
-        if self.shutdown.is_some() {
-            return Err(Undelivered::Terminated.into());
-        }
-        if submission.has_streams {
-            return self.submit_streams(submission.clone());
-        }
-        self.caller.get().submit(&mut self.io, submission)
-    }
-
-    /// Queues a job or an ability call for any worker that declares it. The request's `to` is ignored.
-    pub fn dispatch(
-        &mut self,
-        now: Instant,
-        mut submission: Submission,
-        placement: Placement,
-    ) -> CallId {
-        self.track_members(now);
-        if let Some(call) = self.refuse_streams(&submission) {
-            return call;
-        }
-        let opening = submission
-            .has_streams
-            .then(|| self.open_call(&mut submission, None));
-        let dispatcher = self
-            .dispatcher
-            .get_or_insert_with(|| Box::new(Dispatcher::new(self.config.clone())));
-        let mut parts = Parts {
-            io: &mut self.io,
-            caller: self.caller.get(),
-            directory: &self.directory,
-        };
-        let call = dispatcher.submit(&mut parts, submission, placement);
-        if let Some(opening) = opening {
-            self.streams.add_call(&self.io, call, &opening, None);
-        }
-        if self.has_terminated {
-            self.caller.get().handle_terminated(&mut self.io);
-        } else if self.shutdown.is_some() {
-            let refused = Outcome::Unanswered(Undelivered::Terminated);
-            self.caller.get().finish(&mut self.io, call, refused);
-        }
-        call
-    }
-
-    /// Signals a job, whichever request or worker it has now or gets later. The token settles on delivery.
-    ///
-    /// An abort of a stored job settles when it is committed; without a key, only if it follows the acceptance. A dispatched one
-    /// fails with [`Undelivered::AbortPending`] if a worker that may run the job stays unreachable for the failover delay;
-    /// repeating it waits for that worker.
-    ///
-    /// Returns `false`, and does not settle the token, if the call has finished.
-    pub fn signal(&mut self, now: Instant, call: CallId, signal: Signal, token: Token) -> bool {
-        self.touch(now);
-        self.caller.get().signal(&mut self.io, call, signal, token)
-    }
-
-    /// Signals one request, as [`Node::signal`] does. It may be a request to this app's own hub.
-    ///
-    /// # Errors
-    ///
-    /// As [`Node::signal`].
-    pub fn signal_request(
-        &mut self,
-        now: Instant,
-        to: &AppId,
-        request: &MessageId,
-        signal: &Signal,
-        token: Token,
-    ) -> Result<MessageId, Refused> {
-        self.io.now = self.io.now.max(now);
-        let sent = self.io.signal(to, request, signal, token);
-        self.is_dirty |= self.io.has_local_events();
-        sent
-    }
-
-    /// Stops waiting for a signal, and withdraws it if it has not been transmitted. An abort stays in effect.
-    pub fn cancel_signal(&mut self, now: Instant, call: CallId, token: Token) {
-        self.touch(now);
-        self.caller.get().cancel_signal(&mut self.io, call, token);
-    }
-
-    /// Lets the handler that sent a part continue.
-    pub fn consume_part(&mut self, now: Instant, receipt: &RunningId) {
-        self.io.now = self.io.now.max(now);
-        self.io.respond(receipt, Answer::ok(Payload::empty()));
-        self.is_dirty |= self.io.has_local_events();
-    }
-
-    /// Reports that the user has read a call's outcome, so that [`release`](Self::release) need not log it.
-    pub fn handle_outcome_read(&mut self, call: CallId) {
-        self.caller.get().handle_outcome_read(call);
-    }
-
-    /// Stops reporting on a call, and lets its job run. If the job is refused or may be lost, that is logged as a warning.
-    ///
-    /// A join ends at once, also at the worker. Of the other calls for one job, only the first stays until the job has ended.
-    /// A call with streams has both ends dropped, and is reported until it finishes. It is aborted if its input is unused.
-    pub fn release(&mut self, now: Instant, call: CallId) {
-        self.touch(now);
-        if self.streams.has(StreamOwner::Call(call)) {
-            self.has_stream_work = true;
-            return self.streams.release(&mut self.io, call);
-        }
-        self.caller.get().release(&mut self.io, call);
-    }
-
-    /// Releases a call, and withdraws it if it has not been transmitted.
-    pub fn cancel(&mut self, now: Instant, call: CallId) {
-        self.touch(now);
-        if self.streams.has(StreamOwner::Call(call)) {
-            return self.release(now, call);
-        }
-        self.caller.get().cancel(&mut self.io, call);
     }
 }

@@ -48,3 +48,7 @@ pub(crate) struct JobKey {
 pub fn is_key(text: &str) -> bool {
     (1..=256).contains(&text.len())
 }
+
+/// The driver's number for a peer that requests wait for. See [`Endpoint::hold`](crate::Endpoint::hold).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct HoldId(pub u64);

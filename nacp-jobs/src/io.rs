@@ -23,6 +23,9 @@ const INTERNAL: u64 = 1 << 63;
 /// Longer delays are shortened to this, so that adding one to an instant cannot overflow.
 const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
+/// The delays between attempts to reach an app that has no link.
+pub(crate) const PROBE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
+
 /// Resending an evicted message at once would evict another.
 pub(crate) const EVICTION_DELAY: Duration = Duration::from_millis(100);
 
@@ -88,6 +91,9 @@ pub(crate) enum Timer {
     StreamStop(StreamOwner),
     StreamMemory,
     StreamPause(AppId),
+    /// A held request expires.
+    Held(Token),
+    Holder(AppId),
 }
 
 #[derive(Debug, Clone)]
@@ -211,8 +217,12 @@ impl Io {
         token.0 & INTERNAL != 0
     }
 
+    pub(crate) const fn internal(id: u64) -> Token {
+        Token(INTERNAL | id)
+    }
+
     pub(crate) fn token(&mut self, purpose: Purpose) -> Token {
-        let token = Token(INTERNAL | self.next_id());
+        let token = Self::internal(self.next_id());
         self.purposes.insert(token, purpose);
         token
     }

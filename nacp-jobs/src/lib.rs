@@ -13,6 +13,7 @@ mod effect;
 mod endpoint;
 mod failure;
 mod history;
+mod holder;
 mod hub;
 mod ids;
 mod io;
@@ -46,7 +47,7 @@ pub use history::{
     ScheduleInfo, WorkerInfo,
 };
 pub use hub::{HubConfig, HubConfigError, HubIndex, HubJob, HubPage, HubStoreError, StoreFormat};
-pub use ids::{CallId, HandlerId, RunId, StreamOwner, is_key};
+pub use ids::{CallId, HandlerId, HoldId, RunId, StreamOwner, is_key};
 pub use mailbox::{Interrupted, Mailbox};
 pub use options::JobOptions;
 pub use rate::{Rate, RateError};

@@ -369,3 +369,15 @@ async fn an_invalid_option_is_final_except_for_the_key_of_a_service() {
     }
     assert_eq!(it.named.job().key("").key("k").await, Ok(()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_header_and_a_timeout_pass_a_gateway_and_a_restart() {
+    for (way, send) in ways!(all, { .header("a", "own").timeout(ms(9000)) }) {
+        let (it, _gateway) = Fixture::behind_gateway().await;
+        assert_eq!(send(&it, &()).await, Ok(()), "{way}");
+        it.server.drain(ms(1000)).await;
+        let (result, _server) = tokio::join!(send(&it, &()), it.next_server());
+        assert_eq!(result, Ok(()), "{way}");
+        assert_eq!(it.log.take().await, [r#"{"a": "own"}"#; 2], "{way}");
+    }
+}

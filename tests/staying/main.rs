@@ -4,3 +4,4 @@
 mod balancing;
 mod dialling;
 mod silence;
+mod holding;

@@ -33,6 +33,8 @@ pub(super) struct Call {
     /// Its `to` is the current worker, and its `retries` are those that remain.
     pub(super) submission: Submission,
     pub(super) is_dispatched: bool,
+    /// Whether the holder follows it.
+    pub(super) is_holdable: bool,
     /// Whether it is dispatched work that is neither keyed nor idempotent.
     pub(super) is_at_most_once: bool,
     /// Whether its streams have begun, so that no other worker can run it.
@@ -88,6 +90,7 @@ impl Call {
                 .and_then(|limit| io.now.checked_add(limit)),
             submission,
             is_dispatched,
+            is_holdable: false,
             is_at_most_once: false,
             is_pinned: false,
             is_released: false,
@@ -186,6 +189,7 @@ impl Call {
         if self.is_at_most_once || self.submission.has_streams {
             io.node.set_at_most_once(&request.to, &sent.0);
         }
+        self.signals.forget_delivered();
         self.parts.begin(self.has_key(), self.first.is_some());
         self.first.get_or_insert_with(|| sent.0.clone());
         self.status = Status::default();
@@ -264,13 +268,14 @@ impl Call {
         let limit = self.submission.max_away.filter(|_| is_away);
         self.away_deadline =
             limit.map(|limit| self.away_deadline.unwrap_or_else(|| io.after(limit)));
-        let next = [self.deadline, self.away_deadline, self.backoff_deadline]
+        let deadline = self.deadline.filter(|_| self.state != State::Held);
+        let next = [deadline, self.away_deadline, self.backoff_deadline]
             .into_iter()
             .flatten()
             .min();
         io.set(&mut self.alarm, Timer::Call(id), next);
 
-        let state = if is_away {
+        let state = if is_away || self.state == State::Held {
             JobState::Away
         } else if let Some(holder) = &self.holder
             && self.wire >= wire::MARKED

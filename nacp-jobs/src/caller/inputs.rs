@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use nacp_link::Settlement;
-
 use super::*;
 
 /// Every endpoint routes these. As a trait object, the caller is linked only into the programs that submit jobs.
@@ -45,6 +43,15 @@ pub(crate) trait CallerInputs: Send + Sync {
     fn handle_terminated(&mut self, io: &mut Io);
 
     fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool);
+
+    /// In place of [`handle_settled`](Self::handle_settled), if the request has provably not started.
+    fn handle_unstarted(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool);
+
+    fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)>;
+
+    fn send_held(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused>;
+
+    fn finish_held(&mut self, io: &mut Io, id: CallId, outcome: Outcome);
 
     fn handle_signal_settled(
         &mut self,
@@ -249,6 +256,34 @@ impl CallerInputs for Caller {
 
     fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool) {
         self.settle(io, id, settlement, was_sent);
+    }
+
+    fn handle_unstarted(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        settlement: Settlement,
+        was_sent: bool,
+    ) {
+        self.settle_unstarted(io, id, settlement, was_sent);
+    }
+
+    fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)> {
+        self.hold_notes.pop_front()
+    }
+
+    fn send_held(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
+        if let Some(call) = self.held(id) {
+            call.send(io, id)?;
+            self.apply(io, id, Input::Send);
+        }
+        Ok(())
+    }
+
+    fn finish_held(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
+        if self.held(id).is_some() {
+            self.finish(io, id, outcome);
+        }
     }
 
     fn handle_signal_settled(

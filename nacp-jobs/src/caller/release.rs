@@ -66,25 +66,23 @@ impl Caller {
         call.is_released = true;
         if call.state == State::Finished {
             self.calls.remove(&id);
-        } else if call.is_dispatched {
-            // It stays with the dispatcher.
+        } else if call.is_dispatched || call.state == State::Held {
+            // It stays with the dispatcher or the holder.
         } else if call.abort.is_some() {
             call.deadline = Some(io.after(LATE_ABORT));
             call.refresh(io, id);
-        } else if call.state.has_request() {
-            // It is never resubmitted, and may stay queued at a hub for days.
-            call.submission.request.payload = Payload::empty();
-        } else {
+        } else if !call.state.has_request() {
             self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
         }
         self.end_if_redundant(io, id);
     }
 
-    /// Ends a released call that its job does not need.
+    /// Ends a released call that its job does not need, or frees what the call does not need.
     pub(super) fn end_if_redundant(&mut self, io: &mut Io, id: CallId) {
         let Some(call) = self.calls.get_mut(&id).filter(|call| call.is_released) else {
             return;
         };
+        call.shed_argument();
         let is_duplicate =
             call.state == State::Accepted && call.has_key() && !self.detached.insert(id, call);
         let may_retry = call.is_dispatched && call.submission.retries > 0;
@@ -138,6 +136,17 @@ impl Caller {
 }
 
 impl Call {
+    /// Frees the argument of a released call that is never sent again. It may stay queued at a hub for days.
+    fn shed_argument(&mut self) {
+        if !self.is_dispatched
+            && self.state.has_request()
+            && self.abort.is_none()
+            && !self.may_move()
+        {
+            self.submission.request.payload = Payload::empty();
+        }
+    }
+
     /// Returns whether the job is known to owe nothing to this call.
     pub(super) fn only_follows(&self) -> bool {
         self.abort.is_none() && (self.submission.is_join() || self.is_created == Some(false))
@@ -165,6 +174,7 @@ impl Call {
             Outcome::Unanswered(reason) => reason.to_string(),
             Outcome::TimedOutAfterRefusal(_) => Undelivered::Timeout.to_string(),
             Outcome::NoWorker => "no worker is available".to_owned(),
+            Outcome::Unreachable(why) => why.to_string(),
         };
         Some(Loss {
             name: self.submission.request.target.clone(),

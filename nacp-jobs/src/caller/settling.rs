@@ -103,7 +103,9 @@ impl Caller {
         else {
             return signals::settle(io, token, failure.map_or(Ok(()), Err));
         };
-        call.signals.handle_settled(io, sequence, failure, was_sent);
+        let may_move = call.may_move();
+        call.signals
+            .handle_settled(io, sequence, failure, was_sent, may_move);
         if token.is_none() {
             call.refresh(io, id);
         }

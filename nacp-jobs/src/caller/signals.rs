@@ -7,6 +7,30 @@ use crate::ids::CallId;
 use crate::io::{Io, Outstanding, Purpose, is_transient};
 use crate::sorted::SortedMap;
 
+/// The acknowledged signals that are kept for a request that may yet move. With more, it does not.
+const MAX_DELIVERED: usize = 64;
+const MAX_DELIVERED_BYTES: usize = 64 << 10;
+
+/// The acknowledged signals of the present request. A worker also acknowledges those of a job that it never starts.
+#[derive(Debug, Default)]
+struct Delivered {
+    signals: Vec<(u64, Signal)>,
+    bytes: usize,
+    is_incomplete: bool,
+}
+
+impl Delivered {
+    fn push(&mut self, sequence: u64, signal: Signal) {
+        if let Signal::Normal(payload) = &signal {
+            self.bytes += payload.len();
+        }
+        self.signals.push((sequence, signal));
+        if self.signals.len() > MAX_DELIVERED || self.bytes > MAX_DELIVERED_BYTES {
+            (self.signals, self.is_incomplete) = (Vec::new(), true);
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Pending {
     signal: Signal,
@@ -30,6 +54,7 @@ struct InFlight {
 pub(super) struct Signals {
     waiting: SortedMap<u64, Pending>,
     in_flight: SortedMap<u64, InFlight>,
+    delivered: Option<Box<Delivered>>,
     /// Whether the last abort has been acknowledged.
     is_abort_delivered: bool,
     is_used: bool,
@@ -99,6 +124,36 @@ impl Signals {
         Ok(())
     }
 
+    /// Returns whether [`take_back`](Self::take_back) would lose nothing.
+    pub(super) fn is_complete(&self) -> bool {
+        self.delivered.as_ref().is_none_or(|it| !it.is_incomplete)
+    }
+
+    pub(super) fn forget_delivered(&mut self) {
+        self.delivered = None;
+    }
+
+    /// Takes back all signals of a request that has not started.
+    pub(super) fn take_back(&mut self, io: &mut Io) {
+        for (sequence, signal) in self.delivered.take().into_iter().flat_map(|it| it.signals) {
+            self.waiting.insert(
+                sequence,
+                Pending {
+                    signal,
+                    token: None,
+                },
+            );
+        }
+        for (sequence, flight) in std::mem::take(&mut self.in_flight) {
+            if flight.is_orphaned {
+                self.in_flight.insert(sequence, flight);
+            } else {
+                io.abandon(&flight.to, &flight.message);
+                self.waiting.insert(sequence, flight.pending);
+            }
+        }
+    }
+
     /// Takes back what has not been transmitted for a request that has ended.
     pub(super) fn orphan(&mut self, io: &mut Io) {
         self.is_held = false;
@@ -119,6 +174,7 @@ impl Signals {
         sequence: u64,
         failure: Option<Undelivered>,
         was_sent: bool,
+        may_move: bool,
     ) {
         let Some(flight) = self.in_flight.remove(&sequence) else {
             return;
@@ -126,6 +182,11 @@ impl Signals {
         let Some(reason) = failure.or_else(|| flight.is_orphaned.then_some(Undelivered::Discarded))
         else {
             self.is_abort_delivered |= flight.pending.signal == Signal::Abort;
+            if may_move {
+                self.delivered
+                    .get_or_insert_default()
+                    .push(sequence, flight.pending.signal);
+            }
             return settle(io, flight.pending.token, Ok(()));
         };
         let has_restarted = io

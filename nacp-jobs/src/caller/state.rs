@@ -10,6 +10,8 @@ pub(super) enum State {
     /// The worker has confirmed the current request.
     Accepted,
     Backoff,
+    /// Waiting at the holder, which decides when it is sent and when it expires.
+    Held,
     Finished,
 }
 
@@ -19,6 +21,7 @@ pub(super) enum Input {
     Accept,
     Resubmit,
     Delay,
+    Hold,
     /// The dispatcher takes the job back.
     Recall,
     Finish,
@@ -36,7 +39,8 @@ impl State {
             (S::Finished, _) | (S::Unassigned, I::Recall) | (S::AwaitingWorker, I::Resubmit) => {
                 return None;
             }
-            (S::Unassigned | S::AwaitingWorker, I::Send) => S::Sent,
+            (S::Unassigned | S::AwaitingWorker | S::Held, I::Send) => S::Sent,
+            (S::Unassigned | S::AwaitingWorker | S::Sent, I::Hold) => S::Held,
             (S::Sent, I::Accept) => S::Accepted,
             (S::Sent | S::Accepted, I::Delay) => S::Backoff,
             (_, I::Resubmit) => S::AwaitingWorker,
@@ -61,7 +65,7 @@ mod tests {
 
     #[test]
     fn the_transitions_are_those_of_the_table() {
-        let inputs = [Send, Accept, Resubmit, Delay, Recall, Finish, Reopen];
+        let inputs = [Send, Accept, Resubmit, Delay, Recall, Finish, Reopen, Hold];
         let table = crate::table::render(State::Unassigned, &inputs, State::on);
         assert!(
             table == include_str!("state.table"),

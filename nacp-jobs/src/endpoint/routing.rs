@@ -8,6 +8,7 @@ use nacp_proto::{AppId, Payload, RequestKind};
 use super::Endpoint;
 use crate::directory;
 use crate::effect::Effect;
+use crate::holder::Holder;
 use crate::ids::CallId;
 use crate::io::{Io, Purpose, Timer, consumed};
 use crate::worker::Worker;
@@ -27,7 +28,11 @@ impl Endpoint {
                 }
                 continue;
             }
-            match self.io.node.poll_event() {
+            let mut next = self.io.node.poll_event();
+            if self.holder.is_some() && next.as_mut().is_some_and(|it| self.show_holder(now, it)) {
+                continue;
+            }
+            match next {
                 Some(event) if is_for_driver(&event) => return Some(Effect::Node(event)),
                 Some(event) => self.route(now, event),
                 None if self.has_stream_work => self.advance_streams(now),
@@ -52,6 +57,22 @@ impl Endpoint {
         self.io.node.handle_timeout(now);
         // They fire after the node's events, which may have ended what they wait for.
         self.is_dirty |= self.io.next_deadline().is_some_and(|at| at <= now);
+    }
+
+    /// Returns `true` if the event concerns nothing else.
+    #[inline(never)]
+    fn show_holder(&mut self, now: Instant, event: &mut Event) -> bool {
+        self.io.now = self.io.now.max(now);
+        let holder = self.holder.as_mut();
+        let is_taken = holder.is_some_and(|it| it.intercept(&mut self.io, event, self.unstarted));
+        if let Event::Settled { token, .. } = event
+            && !Io::is_internal(*token)
+        {
+            // A held call settles again under the same token.
+            self.unstarted = None;
+        }
+        self.is_dirty |= is_taken;
+        is_taken
     }
 
     pub(super) fn route_local(&mut self, now: Instant) {
@@ -87,6 +108,9 @@ impl Endpoint {
             self.with_worker(Worker::notify_idle);
         }
         self.with_dispatcher(|it, parts| it.advance(parts, members));
+        if let Some(holder) = &mut self.holder {
+            holder.advance(&mut self.io, self.caller.inputs());
+        }
         self.with_caller(|it, io| it.advance(io));
         self.advance_shutdown();
         self.is_dirty =
@@ -125,6 +149,8 @@ impl Endpoint {
                 self.streams.handle_memory_due(io);
             }
             Timer::StreamPause(app) => self.streams.handle_pause_due(io, &app),
+            Timer::Held(token) => self.with_holder(|it, io| it.handle_expired(io, token)),
+            Timer::Holder(app) => self.with_holder(|it, io| it.handle_due(io, &app)),
             Timer::Routes => self.startup.update(io),
             Timer::Shutdown => self.advance_shutdown(),
             Timer::Group(group) => self.with_dispatcher(|it, _| it.handle_group_due(group)),
@@ -156,6 +182,7 @@ impl Endpoint {
         }
         match event {
             Event::Unsent(token) => self.unsent = Some(token),
+            Event::Unstarted(token) => self.unstarted = Some(token),
             Event::Settled { token, settlement } => self.handle_settled(token, settlement),
             Event::Signal {
                 running,
@@ -224,6 +251,7 @@ impl Endpoint {
             }
             Event::Room(app) => {
                 self.handle_room(app);
+                self.with_holder(|it, _| it.handle_room(app));
                 self.with_caller(|it, _| it.handle_room(app));
                 self.with_dispatcher(|it, _| it.handle_room(app));
             }
@@ -234,6 +262,7 @@ impl Endpoint {
                 .for_each(|feed| feed.handle_change(&mut self.io, app)),
             Event::Terminated => {
                 self.has_terminated = true;
+                self.with_holder(Holder::terminate);
                 self.worker.handle_terminated(&mut self.io);
                 self.with_caller(|it, io| it.handle_terminated(io));
             }
@@ -258,6 +287,7 @@ impl Endpoint {
     fn handle_link(&mut self, change: &LinkChange) {
         self.with_worker(|worker, io| worker.handle_link(io, &change.app, change.state));
         self.with_caller(|it, io| it.handle_link(io, &change.app));
+        self.with_holder(|it, io| it.handle_link(io, &change.app));
         self.with_dispatcher(|it, _| it.handle_link(change));
         self.announcer.announce(&mut self.io, &change.app);
         self.startup.update(&mut self.io);
@@ -292,6 +322,9 @@ impl Endpoint {
             }
             Some(Purpose::Hub(purpose)) => {
                 self.with_hub(|hub, io| hub.handle_settled(io, purpose, settlement, was_sent))
+            }
+            Some(Purpose::Call(call)) if self.unstarted == Some(token) => {
+                self.with_caller(|it, io| it.handle_unstarted(io, call, settlement, was_sent))
             }
             Some(Purpose::Call(call)) => {
                 self.with_caller(|it, io| it.handle_settled(io, call, settlement, was_sent))

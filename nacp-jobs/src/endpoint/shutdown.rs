@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use nacp_link::Token;
 
 use super::Endpoint;
+use crate::holder::Holder;
 use crate::io::{Alarm, Timer};
 
 /// How long the unregister waits for workers to confirm released jobs. Its response would overtake their refusals.
@@ -25,6 +26,7 @@ impl Endpoint {
         self.touch(now);
         self.route_local(now);
         self.worker.close();
+        self.with_holder(Holder::terminate);
         if !self.has_terminated {
             self.worker.save_uptime(&mut self.io);
         }
@@ -54,6 +56,7 @@ impl Endpoint {
         };
         if let Some(mut shutdown) = self.shutdown.take_if(is_due) {
             io.set(&mut shutdown.alarm, Timer::Shutdown, None);
+            self.worker.give_back_queued(io);
             let mut tokens = shutdown.tokens.into_iter();
             io.node.terminate(io.now, tokens.next());
             tokens.for_each(|token| io.node.terminate(io.now, Some(token)));

@@ -166,13 +166,17 @@ impl Endpoint {
         opening
     }
 
-    pub(super) fn submit_streams(&mut self, mut submission: Submission) -> Result<CallId, Refused> {
+    pub(super) fn submit_streams(
+        &mut self,
+        since: Instant,
+        mut submission: Submission,
+    ) -> Result<CallId, Refused> {
         if let Some(call) = self.refuse_streams(&submission) {
             return Ok(call);
         }
         let worker = submission.request.to.clone();
         let opening = self.open_call(&mut submission, Some(&worker));
-        let call = self.caller.get().submit(&mut self.io, &submission)?;
+        let call = self.submit_or_hold(since, &submission)?;
         self.streams
             .add_call(&self.io, call, &opening, Some(&worker));
         Ok(call)

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use nacp_jobs::HoldId;
 use nacp_net::Target;
 use nacp_proto::AppId;
 
@@ -36,6 +37,10 @@ impl Forever {
             error: Mutex::default(),
             renewal: Mutex::default(),
         }
+    }
+
+    pub(crate) const fn hold(&self) -> HoldId {
+        HoldId(self.order)
     }
 
     /// Returns whether a target has the same addresses, in any order.

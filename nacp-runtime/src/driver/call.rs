@@ -15,6 +15,7 @@ use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 
 use super::{Driver, State};
 use crate::budget::{cooperate, cooperate_on_error};
+use crate::clock::now;
 use crate::error::request::{RequestError, response_result};
 use crate::pending::inbox::{CallStatus, Inbox, Item};
 use crate::pending::waiters::{Completion, delivered};
@@ -45,17 +46,18 @@ impl Driver {
         if submission.is_join() || to == *self.app_id() || self.evicting.take(&to) {
             cooperate().await;
         }
+        let since = now();
         let sending = self.send_within(&to, submission.request.limit, |state, now, limit| {
             submission.request.limit = limit;
             let before = state.evictions();
-            let id = state.endpoint.submit(now, &submission)?;
+            let id = state.endpoint.submit_since(now, since, &submission)?;
             if state.evictions() > before {
                 self.evicting.insert(&to);
             }
             state.pending.calls.insert(id, &inbox);
-            Ok(id)
+            Ok((id, state.endpoint.holds_for(&to)))
         });
-        let id = sending.await?;
+        let (id, may_move) = sending.await?;
         // A send may leave its effects to another task, but the handle needs the request's id at once.
         if inbox.status.lock().request.is_none() {
             self.drive(|_, _| {});
@@ -64,7 +66,7 @@ impl Driver {
             driver: Arc::clone(self),
             id,
             inbox,
-            is_single_request: submission.is_single_request(),
+            is_single_request: submission.is_single_request() && !may_move,
             key: submission.request.key,
             cancels_on_drop: false,
             parent: None,
@@ -159,6 +161,7 @@ impl Call {
             Some(Outcome::TimedOutAfterRefusal(refusal)) => Err(
                 RequestError::TimedOutAfterRefusal(crate::Rejection::of(*refusal)),
             ),
+            Some(Outcome::Unreachable(why)) => Err(RequestError::Unreachable(why)),
             Some(Outcome::NoWorker) => Err(RequestError::NoWorker),
             Some(_) | None => Err(RequestError::Undelivered(Undelivered::Discarded)),
         }

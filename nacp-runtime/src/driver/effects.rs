@@ -153,6 +153,7 @@ impl State {
             Event::Signal { .. }
             | Event::Elsewhere(_)
             | Event::Unsent(_)
+            | Event::Unstarted(_)
             | Event::Segment { .. } => {}
             _ => warn_of_unknown("an event of nacp-link"),
         }

@@ -104,8 +104,10 @@ impl Driver {
         });
         for subscription in waiting {
             let sending = self.send(app, |state, now| {
-                state.send_awaited(|node, token| {
-                    node.notify(now, &subscription, &name, payload, Some(token))
+                state.send_awaited(|endpoint, token| {
+                    endpoint
+                        .node_mut()
+                        .notify(now, &subscription, &name, payload, Some(token))
                 })
             });
             result = result.and(match sending.await {

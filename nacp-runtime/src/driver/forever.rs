@@ -36,6 +36,7 @@ impl Driver {
         }
         let task = Task::new(self, target.clone(), dial);
         let (link_changed, forever) = (Arc::clone(&task.link_changed), Arc::clone(&task.forever));
+        let hold = forever.hold();
         let credentials = Credentials::of(&target, &task.dial);
         // An unused task is dropped after the lock, because it owns user code.
         let mut task = Some(task);
@@ -53,7 +54,7 @@ impl Driver {
                 forever: Some(forever),
                 _task: AbortOnDropHandle::new(task),
             };
-            state.forever_began(now, target.app());
+            state.endpoint.hold(now, hold, target.app());
             let replaced = state.dialler.keep_forever(&target, reconnector);
             state.end_reconnectors(now, replaced);
             Some(())
@@ -69,33 +70,15 @@ impl Driver {
         let state = self.lock();
         state.dialler.error(state.endpoint.node(), to)
     }
-
-    /// Takes the lock.
-    #[expect(dead_code, reason = "for the errors of requests that never left")]
-    pub(crate) fn last_connect_error(&self, to: &AppId) -> Option<String> {
-        self.connect_error(to).map(|error| error.to_string())
-    }
 }
 
-/// Each `forever()` begins once, is named at most once, and ends once. One that replaces another begins or is named first.
+/// A `forever()` that replaces another takes its hold first, so that no request fails in between.
 impl State {
-    fn forever_began(&mut self, _now: Instant, app: Option<&AppId>) {
-        tracing::debug!(?app, "staying connected");
-    }
-
-    fn forever_named(&mut self, _now: Instant, app: &AppId) {
-        tracing::debug!(%app, "a target has revealed its app");
-    }
-
-    fn forever_ended(&mut self, _now: Instant, app: Option<&AppId>) {
-        tracing::debug!(?app, "no longer staying connected");
-    }
-
     /// Gives an unnamed target its name. Its task would do so too late for a `disconnect` that follows at once.
     pub(super) fn name_forever(&mut self, now: Instant, forever: &Forever, app: &AppId) {
         if let Some(reconnector) = self.dialler.take_unnamed(|it| it.order == forever.order) {
             forever.app.get_or_init(|| app.clone());
-            self.forever_named(now, app);
+            self.endpoint.hold(now, forever.hold(), Some(app));
             let loser = self.dialler.keep_revealed(app, reconnector);
             self.end_reconnectors(now, loser);
         }
@@ -113,7 +96,7 @@ impl State {
 
     fn end_reconnectors(&mut self, now: Instant, ended: impl IntoIterator<Item = Reconnector>) {
         for forever in ended.into_iter().filter_map(|it| it.forever) {
-            self.forever_ended(now, forever.app.get());
+            self.endpoint.end_hold(now, forever.hold());
         }
     }
 }
@@ -248,6 +231,11 @@ impl Task {
             // The refusal at the other address is what the user can act on.
             return;
         }
+        let text = error.to_string();
+        self.driver
+            .lock()
+            .endpoint
+            .handle_hold_error(self.forever.hold(), &text);
         self.set_error(Some(error));
     }
 

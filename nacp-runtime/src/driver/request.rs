@@ -15,7 +15,7 @@ use crate::pending::waiters::Completion;
 pub struct QueuedRequest {
     driver: Arc<Driver>,
     to: AppId,
-    id: MessageId,
+    id: Option<MessageId>,
     pending: Completion,
 }
 
@@ -31,7 +31,8 @@ impl Driver {
             if state.pending.senders.len(&request.to) > 0 {
                 return Err(Refused::Full);
             }
-            let sent = state.send_awaited(|node, token| node.request(now, request, token));
+            let sent =
+                state.send_awaited(|endpoint, token| endpoint.request(now, now, request, token));
             sent.map_err(|refused| {
                 cold_path();
                 state
@@ -71,8 +72,8 @@ impl Drop for QueuedRequest {
     #[inline]
     fn drop(&mut self) {
         self.driver
-            .cancel_unsettled(&self.pending, |endpoint, now, _| {
-                endpoint.node_mut().abandon_call(now, &self.to, &self.id)
+            .cancel_unsettled(&self.pending, |endpoint, now, token| {
+                endpoint.abandon_call(now, &self.to, self.id.as_ref(), token)
             });
     }
 }

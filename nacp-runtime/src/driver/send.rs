@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nacp_jobs::Endpoint;
-use nacp_link::{LinkState, Node, Refused, Request, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, MessageId, Signal};
+use nacp_link::{LinkState, Refused, Request, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 use tokio::task::coop::unconstrained;
 
 use super::{Driver, Flush, State};
 use crate::budget::cooperate_on_error;
 use crate::clock::{now, sleep_until};
+use crate::error::request::{RequestError, settled_result};
 use crate::pending::waiters::{Completion, delivered};
 
 impl Driver {
@@ -20,15 +21,37 @@ impl Driver {
     ///
     /// Cancelling withdraws the request unless it has been transmitted.
     pub async fn request(self: &Arc<Self>, mut request: Request) -> Settlement {
-        let to = request.to.clone();
+        let (to, since) = (request.to.clone(), now());
         let sending = self.send_within(&to, request.limit, move |state, now, limit| {
             request.limit = limit;
-            state.send_awaited(|node, token| node.request(now, &request, token))
+            state.send_awaited(|endpoint, token| endpoint.request(now, since, &request, token))
         });
         match sending.await {
             Ok(sent) => self.settle_or_abandon(&to, sent).await,
             Err(reason) => Settlement::Undelivered(reason),
         }
+    }
+
+    /// As [`settled_result`], and says why an app was unreachable.
+    #[inline]
+    pub(super) fn result_of(
+        &self,
+        to: &AppId,
+        settlement: Settlement,
+    ) -> Result<Payload, RequestError> {
+        if matches!(
+            settlement,
+            Settlement::Undelivered(Undelivered::Unreachable)
+        ) {
+            cold_path();
+            return Err(RequestError::Unreachable(self.why_unreachable(to)));
+        }
+        settled_result(to, settlement)
+    }
+
+    /// Describes why a request to an app has failed as [`Undelivered::Unreachable`].
+    pub fn why_unreachable(&self, app: &AppId) -> Text {
+        self.lock().endpoint.why_unreachable(app)
     }
 
     /// Signals a request and waits for the ACK. Cancelling withdraws the signal unless it has been transmitted.
@@ -45,8 +68,8 @@ impl Driver {
         let sending = self.send(to, |state, now| {
             state.signal_request(now, to, request, signal)
         });
-        let sent = sending.await?;
-        delivered(&self.settle_or_abandon(to, sent).await)
+        let (id, pending) = sending.await?;
+        delivered(&self.settle_or_abandon(to, (Some(id), pending)).await)
     }
 
     /// Sends at once, or when the link has capacity, in the order of calls. Cancelling leaves nothing behind.
@@ -134,10 +157,10 @@ impl Driver {
     fn settle_or_abandon(
         self: &Arc<Self>,
         to: &AppId,
-        (id, pending): (MessageId, Completion),
+        (id, pending): (Option<MessageId>, Completion),
     ) -> impl Future<Output = Settlement> {
-        self.settle_or_cancel(pending, move |endpoint, now, _| {
-            endpoint.node_mut().abandon_call(now, to, &id)
+        self.settle_or_cancel(pending, move |endpoint, now, token| {
+            endpoint.abandon_call(now, to, id.as_ref(), token)
         })
     }
 
@@ -196,10 +219,11 @@ impl State {
     /// Sends a message whose token settles only if the node accepts it.
     pub(super) fn send_awaited<T>(
         &mut self,
-        send: impl FnOnce(&mut Node, Token) -> Result<T, Refused>,
+        send: impl FnOnce(&mut Endpoint, Token) -> Result<T, Refused>,
     ) -> Result<(T, Completion), Refused> {
-        let node = self.endpoint.node_mut();
-        self.pending.tokens.track(|token| send(node, token))
+        self.pending
+            .tokens
+            .track(|token| send(&mut self.endpoint, token))
     }
 }
 

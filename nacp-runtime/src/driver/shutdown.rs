@@ -26,7 +26,7 @@ impl Driver {
     pub async fn disconnect(self: &Arc<Self>, app: &AppId) -> Result<(), Undelivered> {
         let mut leaving = self.begin(|state, now, token| {
             state.stop_dialling(now, app);
-            state.node().disconnect(now, app, Some(token));
+            state.endpoint.disconnect(now, app, Some(token));
         });
         self.wake_senders();
         delivered(&leaving.settled().await)
@@ -44,7 +44,8 @@ impl Driver {
         self.within(limit, self.idle()).await;
     }
 
-    /// As [`drain`](Self::drain), and then refuses new ability calls and waits for the running ones, all within `limit`.
+    /// As [`drain`](Self::drain), and then refuses new ability calls and waits for the running ones and for the delivery of all
+    /// results, within `limit`.
     ///
     /// If an ability's handler calls this, it does not wait for that call.
     pub async fn drain_all(self: &Arc<Self>, limit: Duration) {
@@ -59,10 +60,13 @@ impl Driver {
             loop {
                 let changed = self.calls_changed.notified();
                 if self.lock().serving.is_drained() {
-                    return;
+                    break;
                 }
                 changed.await;
             }
+            let mut delivery =
+                self.begin(|state, now, token| state.node().wait_delivered(now, token));
+            delivery.settled().await;
         };
         self.within(limit, drained).await;
     }

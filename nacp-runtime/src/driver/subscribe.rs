@@ -7,6 +7,7 @@ use nacp_link::{Settlement, StreamEnd, StreamId, Undelivered};
 use nacp_proto::{AppId, Text};
 
 use super::Driver;
+use crate::clock::now;
 use crate::pending::subscriptions::{Published, Subscribed};
 use crate::queue::{Counted, ItemQueue};
 
@@ -34,9 +35,10 @@ impl Driver {
             pattern,
             events: ItemQueue::new(self.options.stream_capacity),
         });
+        let since = now();
         let sending = self.send_within(&shared.app, None, |state, now, _| {
-            let (id, pending) = state.send_awaited(|node, token| {
-                node.subscribe(now, &shared.app, &shared.pattern, token)
+            let (id, pending) = state.send_awaited(|endpoint, token| {
+                endpoint.subscribe(now, since, &shared.app, &shared.pattern, token)
             })?;
             state.pending.subscriptions.insert(id, Arc::clone(&shared));
             Ok((id, pending))
@@ -93,7 +95,7 @@ impl EventStream {
     pub async fn unsubscribe(self) -> Settlement {
         let mut pending = self.driver.begin(|state, now, token| {
             state.pending.subscriptions.remove(&self.id);
-            state.node().unsubscribe(now, self.id, Some(token));
+            state.endpoint.unsubscribe(now, self.id, Some(token));
         });
         pending.settled().await
     }
@@ -103,7 +105,7 @@ impl Drop for EventStream {
     fn drop(&mut self) {
         self.driver.drive(|state, now| {
             if state.pending.subscriptions.remove(&self.id).is_some() {
-                state.node().unsubscribe(now, self.id, None);
+                state.endpoint.unsubscribe(now, self.id, None);
             }
         });
     }

@@ -55,4 +55,7 @@ pub enum SubscribeError {
     /// No response arrived. The peer does not retain the subscription.
     #[error("undelivered: {0}")]
     Undelivered(Undelivered),
+    /// Under `forever`, the app did not come online within the grace period. The text names it and the last connection error.
+    #[error("{0}")]
+    Unreachable(Text),
 }

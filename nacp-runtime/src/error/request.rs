@@ -66,6 +66,10 @@ pub enum RequestError {
     /// As for [`TimedOut`](Self::TimedOut), [`undelivered`](Self::undelivered) is `Timeout`, and [`rejection`](Self::rejection) is `None`.
     #[error("the request timed out; its last refusal was: {0}")]
     TimedOutAfterRefusal(Rejection),
+    /// Under `forever`, the app did not come online within the request's timeout, or else the grace period. The request has not
+    /// started. The text names the app and the last connection error.
+    #[error("{0}")]
+    Unreachable(Text),
 }
 
 /// An error response. It displays as its message, or as its reason code if it has no message.
@@ -105,6 +109,7 @@ impl RequestError {
             | Self::TimedOut
             | Self::TimedOutAfterRefusal(_)
             | Self::Gone(_)
+            | Self::Unreachable(_)
             | Self::Undelivered(_)
             | Self::Decode(_) => None,
         }
@@ -125,6 +130,7 @@ impl RequestError {
         match self {
             Self::UnknownApp(_) => Some(Undelivered::NoRoute),
             Self::TimedOut | Self::TimedOutAfterRefusal(_) => Some(Undelivered::Timeout),
+            Self::Unreachable(_) => Some(Undelivered::Unreachable),
             Self::Gone(reason) | Self::Undelivered(reason) => Some(*reason),
             Self::App(_)
             | Self::Encode(_)

@@ -59,6 +59,7 @@ impl StreamError {
                 Outcome::TimedOutAfterRefusal(refusal) => Self::Job(
                     RequestError::TimedOutAfterRefusal(crate::Rejection::of(*refusal)),
                 ),
+                Outcome::Unreachable(why) => Self::Job(RequestError::Unreachable(why)),
                 Outcome::NoWorker | _ => Self::Job(RequestError::NoWorker),
             },
             StreamFailure::Undelivered(reason) => Self::Job(reason.into()),

@@ -79,6 +79,10 @@ impl Fixture {
         let (network, log) = (MemoryTransport::new(), Log::default());
         let app = NApp::builder("client").transport(network.clone());
         let app = app.listen("here").start().await.unwrap();
+        Self::of(network, log, app).await
+    }
+
+    async fn of(network: MemoryTransport, log: Log, app: NApp) -> Self {
         Self {
             server: serve(&network, "server", &log).await,
             named: ProbeClient::new(&app, "server"),
@@ -87,6 +91,26 @@ impl Fixture {
             log,
             app,
         }
+    }
+
+    /// The client reaches the server through a gateway, and waits for it.
+    pub(super) async fn behind_gateway() -> (Self, NApp) {
+        let (network, log) = (MemoryTransport::new(), Log::default());
+        let gateway = NApp::builder("gateway")
+            .gateway()
+            .transport(network.clone());
+        let gateway = gateway.listen("here").start().await.unwrap();
+        let app = NApp::builder("client")
+            .transport(network.clone())
+            .start()
+            .await
+            .unwrap();
+        app.connect("gateway@here").forever().unwrap();
+        (Self::of(network, log, app).await, gateway)
+    }
+
+    pub(super) async fn next_server(&self) -> NApp {
+        serve(&self.network, "server", &self.log).await
     }
 
     pub(super) async fn second_server(&self) -> (NApp, Log) {
@@ -116,8 +140,8 @@ async fn serve(network: &MemoryTransport, name: &str, log: &Log) -> NApp {
         .start()
         .await
         .unwrap();
-    server.connect("client@here").await.unwrap();
-    log.take().await;
+    server.connect("here").await.unwrap();
+    tokio::time::sleep(ms(10)).await;
     server
 }
 

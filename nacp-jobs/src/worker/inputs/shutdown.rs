@@ -34,6 +34,16 @@ impl Worker {
         }
     }
 
+    /// Lets the callers of queued jobs without a key take them elsewhere. The worker must be closed.
+    pub(crate) fn give_back_queued(&self, io: &mut Io) {
+        let is_queued = |job: &Job| job.key.is_none() && job.state == State::Queued;
+        for id in self.jobs.select(&is_queued) {
+            for (_, reader) in self.readers.of(id) {
+                io.node.set_unstarted(&reader.running);
+            }
+        }
+    }
+
     pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
         self.drain(io);
         self.lifecycle.handle_terminated();

@@ -12,7 +12,7 @@ use super::outgoing::Outgoing;
 use super::route::{Balancer, BoxedCall};
 use crate::budget::cooperate_on_error;
 use crate::driver::call::nested::unless_abandoned;
-use crate::{QueuedRequest, RequestError, settled_result};
+use crate::{QueuedRequest, RequestError};
 
 /// A future that sends an [`Outgoing`] as an ability call on its first poll, and returns the undecoded result.
 ///
@@ -81,7 +81,8 @@ impl Future for OutgoingCall {
                 Stage::New { keeps_content } => this.stage = this.send(keeps_content),
                 Stage::Queued(ref mut queued) => {
                     let settled = queued.poll_settled(cx);
-                    return settled.map(|settlement| settled_result(queued.to(), settlement));
+                    let driver = &this.outgoing.route.driver;
+                    return settled.map(|settlement| driver.result_of(queued.to(), settlement));
                 }
                 Stage::Boxed(ref mut future) => {
                     let future = future.get_mut().unwrap_or_else(PoisonError::into_inner);
@@ -125,7 +126,7 @@ impl Stage {
         Self::boxed(async move {
             let to = request.to.clone();
             let call = pin!(driver.request(request));
-            settled_result(&to, unless_abandoned(parent.as_ref(), call).await?)
+            driver.result_of(&to, unless_abandoned(parent.as_ref(), call).await?)
         })
     }
 

@@ -1,0 +1,94 @@
+//! Requests that have not started: they go back to the holder or the dispatcher, with their signals (specification, 18.2).
+
+use super::*;
+
+/// What the holder must know about one of its jobs.
+#[derive(Debug)]
+pub(crate) enum HoldNote {
+    /// The call is held, because its request has ended in this way without starting.
+    Returned {
+        settlement: Box<Settlement>,
+        was_queued: bool,
+        retry: u32,
+    },
+    Finished,
+}
+
+/// Returns whether an unstarted request has ended because its app was absent or unavailable. An eviction is the user's policy.
+pub(crate) const fn is_holdable(settlement: &Settlement) -> bool {
+    matches!(
+        settlement.undelivered(),
+        None | Some(Undelivered::PeerGone | Undelivered::NoRoute | Undelivered::Timeout)
+    )
+}
+
+impl Caller {
+    /// Creates a call that waits at the holder.
+    pub(crate) fn create_held(&mut self, io: &mut Io, submission: Submission) -> CallId {
+        let (id, call) = (CallId(io.next_id()), Call::new(io, submission, false));
+        self.calls.insert(id, Box::new(call));
+        self.apply(io, id, Input::Hold);
+        id
+    }
+
+    pub(crate) fn set_holdable(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.is_holdable = true;
+        }
+    }
+
+    /// As [`settle`](Self::settle), for a request that has not started.
+    pub(super) fn settle_unstarted(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        settlement: Settlement,
+        was_sent: bool,
+    ) {
+        let call = self.calls.get_mut(&id).filter(|call| call.may_move());
+        let Some(call) = call.filter(|_| is_holdable(&settlement)) else {
+            return self.settle(io, id, settlement, was_sent);
+        };
+        call.signals.take_back(io);
+        let is_first = call.first.as_ref() == call.request.as_ref().map(|(id, _)| id);
+        if call.abort.is_some() && !call.has_key() {
+            self.finish(io, id, Outcome::local_error(failure::aborted()));
+        } else if call.is_holdable && call.abort.is_none() && (is_first || !call.has_key()) {
+            if let Some((request, _)) = call.request.take() {
+                call.void(&request);
+            }
+            self.hold(io, id, settlement);
+        } else {
+            let is_given_back = settlement.undelivered() == Some(Undelivered::PeerGone);
+            self.settle(io, id, settlement, was_sent && !is_given_back);
+        }
+    }
+
+    pub(super) fn hold(&mut self, io: &mut Io, id: CallId, settlement: Settlement) {
+        if let Some(call) = self.calls.get(&id) {
+            let note = HoldNote::Returned {
+                settlement: Box::new(settlement),
+                was_queued: call.status.place.is_some(),
+                retry: call.retry,
+            };
+            self.hold_notes.push_back((id, note));
+            self.apply(io, id, Input::Hold);
+        }
+    }
+
+    /// Returns a call unless it has been aborted or has finished since it was held.
+    pub(super) fn held(&mut self, id: CallId) -> Option<&mut Call> {
+        let call = self.calls.get_mut(&id)?;
+        (call.state == State::Held).then_some(call)
+    }
+}
+
+impl Call {
+    /// Returns whether the present request would be sent again with its signals, should it turn out not to have started.
+    pub(super) fn may_move(&self) -> bool {
+        (self.is_holdable || self.is_dispatched)
+            && self.state == State::Sent
+            && !self.is_pinned
+            && self.signals.is_complete()
+    }
+}

@@ -1,0 +1,150 @@
+//! The order, the caps and the retry timers of what is held (specification, 18.2).
+
+use std::time::Duration;
+
+use nacp_link::Token;
+use nacp_proto::AppId;
+
+use crate::io::{Alarm, Io, PROBE, Timer, backoff};
+use crate::sorted::{SortedMap, SortedSet};
+
+/// The approximate bytes of a held request beside its payload.
+const ENTRY_COST: u64 = 512;
+
+/// A request's place in the order of sends.
+pub(super) type Position = (u64, Token);
+
+#[derive(Debug, Default)]
+pub(super) struct Queues {
+    by_app: SortedMap<AppId, Queue>,
+    /// The apps whose queue may be able to advance.
+    due: SortedSet<AppId>,
+    memory: u64,
+    /// Whether a send has been refused for lack of room, and whether there is more room since.
+    has_refused: bool,
+    has_new_room: bool,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// These leave as soon as the link takes them, and newer requests wait behind them.
+    ready: SortedSet<Position>,
+    /// An online app has refused these. They hold up nothing, since the work that it is finishing may need newer requests.
+    delayed: SortedSet<Position>,
+    bytes: u64,
+    /// The next retry or probe.
+    alarm: Alarm,
+    probes: u32,
+}
+
+impl Queue {
+    const fn len(&self) -> usize {
+        self.ready.len() + self.delayed.len()
+    }
+
+    fn wake_after(&mut self, io: &mut Io, app: &AppId, delay: Duration) {
+        let at = io.after(delay);
+        if self.alarm.deadline().is_none_or(|set| at < set) {
+            io.set(&mut self.alarm, Timer::Holder(app.clone()), Some(at));
+        }
+    }
+}
+
+impl Queues {
+    /// Returns whether a new request fits. As in a backlog, one above the byte cap fits if it is alone.
+    pub(super) fn admit(&mut self, io: &Io, app: &AppId, bytes: u64) -> bool {
+        let caps = io.node.backlog_caps();
+        let fits_caps = self
+            .by_app
+            .get(app)
+            .is_none_or(|queue| queue.len() < caps.count && queue.bytes + bytes <= caps.bytes);
+        let fits =
+            fits_caps && (self.memory == 0 || self.memory + bytes <= io.node.memory_max() / 4);
+        self.has_refused |= !fits;
+        fits
+    }
+
+    /// Returns whether the refused sends should be tried again.
+    pub(super) fn poll_room(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_room) && std::mem::take(&mut self.has_refused)
+    }
+
+    pub(super) fn insert(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        position: Position,
+        bytes: u64,
+        delay: Option<Duration>,
+    ) {
+        let queue = self.by_app.entry(app.clone()).or_default();
+        queue.bytes += bytes;
+        self.memory += bytes + ENTRY_COST;
+        if let Some(delay) = delay {
+            queue.delayed.insert(position);
+            queue.wake_after(io, app, delay);
+        } else {
+            queue.ready.insert(position);
+            self.due.insert(app.clone());
+        }
+    }
+
+    pub(super) fn remove(&mut self, io: &mut Io, app: &AppId, position: Position, bytes: u64) {
+        let Some(queue) = self.by_app.get_mut(app) else {
+            return;
+        };
+        if queue.ready.remove(&position) || queue.delayed.remove(&position) {
+            queue.bytes -= bytes;
+            self.memory -= bytes + ENTRY_COST;
+            self.has_new_room = true;
+        }
+        if queue.len() == 0 {
+            io.set(&mut queue.alarm, Timer::Holder(app.clone()), None);
+            self.by_app.remove(app);
+        }
+    }
+
+    /// Returns the request that leaves next.
+    pub(super) fn first(&self, app: &AppId) -> Option<Token> {
+        Some(self.by_app.get(app)?.ready.first()?.1)
+    }
+
+    /// Returns all that is held for an app.
+    pub(super) fn tokens(&self, app: &AppId) -> Vec<Token> {
+        let queue = self.by_app.get(app).into_iter();
+        let positions = queue.flat_map(|queue| queue.delayed.iter().chain(&queue.ready));
+        positions.map(|(_, token)| *token).collect()
+    }
+
+    pub(super) fn apps(&self) -> Vec<AppId> {
+        self.by_app.keys().cloned().collect()
+    }
+
+    /// Ends the delays of an app's requests. Returns whether it has any.
+    pub(super) fn wake(&mut self, io: &mut Io, app: &AppId) -> bool {
+        let Some(queue) = self.by_app.get_mut(app) else {
+            return false;
+        };
+        io.set(&mut queue.alarm, Timer::Holder(app.clone()), None);
+        queue.ready.extend(std::mem::take(&mut queue.delayed));
+        self.due.insert(app.clone());
+        true
+    }
+
+    pub(super) fn handle_room(&mut self, app: &AppId) {
+        if self.first(app).is_some() {
+            self.due.insert(app.clone());
+        }
+    }
+
+    pub(super) fn poll_due(&mut self) -> Option<AppId> {
+        self.due.pop_first()
+    }
+
+    pub(super) fn arm_probe(&mut self, io: &mut Io, app: &AppId) {
+        if let Some(queue) = self.by_app.get_mut(app).filter(|it| !it.alarm.is_set()) {
+            let delay = backoff(&mut queue.probes, PROBE);
+            queue.wake_after(io, app, delay);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! New requests, and their cancellation. A request is held only if it has no link, or older ones are waiting.
+
+use std::time::Instant;
+
+use nacp_link::Request;
+
+use super::entry::{Subscription, Terms};
+use super::*;
+use crate::caller::Caller;
+use crate::submission::Submission;
+
+impl Holder {
+    /// Returns whether the call is held.
+    pub(crate) fn call(
+        &mut self,
+        io: &mut Io,
+        request: &Request,
+        token: Token,
+        since: Instant,
+    ) -> Result<bool, Refused> {
+        let (to, terms) = (&request.to, Terms::of(io, request, since));
+        let id = self.send(io, to, terms, |io| io.node.request(io.now, request, token))?;
+        let (is_held, request) = (id.is_none(), request.clone());
+        let entry = Entry::new(io, to, Kind::Call { request, id }, terms);
+        self.insert(io, token, entry, is_held);
+        Ok(is_held)
+    }
+
+    pub(crate) fn cancel_call(&mut self, io: &mut Io, token: Token) {
+        if let Some(entry) = self.remove(io, token)
+            && let Kind::Call { id: Some(id), .. } = entry.kind
+        {
+            io.node.abandon_call(io.now, &entry.to, &id);
+        }
+    }
+
+    pub(crate) fn submit(
+        &mut self,
+        io: &mut Io,
+        caller: &mut Caller,
+        submission: &Submission,
+        since: Instant,
+    ) -> Result<CallId, Refused> {
+        let request = &submission.request;
+        let (to, terms) = (&request.to, Terms::of(io, request, since));
+        let sent = self.send(io, to, terms, |io| caller.submit(io, submission))?;
+        let call = sent.unwrap_or_else(|| caller.create_held(io, submission.clone()));
+        caller.set_holdable(call);
+        let entry = Entry::new(io, to, Kind::Job { call, retry: 0 }, terms);
+        self.insert(io, Io::internal(call.0), entry, sent.is_none());
+        Ok(call)
+    }
+
+    pub(crate) fn subscribe(
+        &mut self,
+        io: &mut Io,
+        to: &AppId,
+        pattern: &Text,
+        waiter: Token,
+        since: Instant,
+    ) -> Result<StreamId, Refused> {
+        let token = Io::internal(io.next_id());
+        let terms = Terms {
+            bytes: pattern.len() as u64,
+            since,
+            limit: Limit::Grace,
+        };
+        let linked = self.send(io, to, terms, |io| {
+            io.node.subscribe(io.now, to, pattern, token)
+        })?;
+        let subscription = Subscription {
+            pattern: pattern.clone(),
+            waiter: Some(waiter),
+            linked,
+            has_gap: false,
+        };
+        let ids = linked.into_iter().chain([stream_of(token)]);
+        self.streams.extend(ids.map(|id| (id, token)));
+        let entry = Entry::new(io, to, Kind::Subscription(subscription), terms);
+        self.insert(io, token, entry, linked.is_none());
+        Ok(stream_of(token))
+    }
+
+    /// Stops renewing a subscription. Returns its id on the present link.
+    pub(crate) fn unsubscribe(&mut self, io: &mut Io, stream: StreamId) -> Option<StreamId> {
+        let token = *self.streams.get(&stream)?;
+        let Kind::Subscription(subscription) = self.remove(io, token)?.kind else {
+            return None;
+        };
+        if let Some(waiter) = subscription.waiter {
+            io.settle(waiter, Err(Undelivered::Discarded));
+        }
+        subscription.linked
+    }
+
+    /// Returns `None` if the request is to be held.
+    fn send<T>(
+        &mut self,
+        io: &mut Io,
+        to: &AppId,
+        terms: Terms,
+        send: impl FnOnce(&mut Io) -> Result<T, Refused>,
+    ) -> Result<Option<T>, Refused> {
+        if self.queues.first(to).is_none() {
+            match send(io) {
+                Err(Refused::Undelivered(Undelivered::NoRoute)) => {}
+                sent => return sent.map(Some),
+            }
+        }
+        // One that has expired while it waited for room takes none.
+        if terms.has_expired(io) || self.queues.admit(io, to, terms.bytes) {
+            Ok(None)
+        } else {
+            Err(Refused::Full)
+        }
+    }
+
+    fn insert(&mut self, io: &mut Io, token: Token, mut entry: Entry, is_held: bool) {
+        if is_held {
+            entry.enter(io, &mut self.queues, token, None);
+        }
+        self.entries.insert(token, entry);
+    }
+}
