@@ -3,6 +3,7 @@
 
 mod batches;
 mod computing;
+mod outgoing;
 mod outside;
 mod sequential;
 mod start_order;
