@@ -124,6 +124,14 @@ impl Connect {
 
     /// Dials in the background, and redials until [`disconnect`](crate::NApp::disconnect) or termination. Returns at once.
     ///
+    /// Calls, jobs, streams and subscribes wait for the peer, and for any app if the peer is a gateway or has yet to come online.
+    /// Those that a peer has not started when it shuts down go to its successor, and subscriptions are renewed. A request waits for
+    /// its timeout, or else the grace period, and then fails with [`Unreachable`](crate::RequestError::Unreachable). A keyed job is
+    /// limited only by its timeout and `max_away`. Each argument stays in memory until the response.
+    ///
+    /// A request without a key still fails with [`Gone`](crate::RequestError::Gone) if the peer crashes after acknowledging it, or if
+    /// it crosses the shutdown of a peer of release 0.2.4 or earlier.
+    ///
     /// An unreachable peer is retried with the delays of [`Reconnect`], even if that is `OFF`. After a
     /// [refusal](ConnectError::is_refusal), the delay for that address grows from 1 s to 15 minutes. An address for which a proxy
     /// has refused the password is not tried again. Each distinct error is logged once per outage, and

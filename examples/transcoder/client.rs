@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let key = output.display().to_string();
 
     let client = NApp::builder("client").start().await?;
-    client.connect(target).keep_trying().await?;
+    client.connect(target).forever()?;
     let clip = Clip { input, output };
     let mut job = client
         .run("transcoder", "transcode", &clip)

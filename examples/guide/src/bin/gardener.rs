@@ -7,19 +7,16 @@ use nacp::NApp;
 async fn main() -> anyhow::Result<()> {
     let target = env::args().nth(1).context("missing target")?;
     let gardener = NApp::builder("gardener").start().await?;
-    let station = gardener.connect(target).await?;
+    gardener.connect(target).forever()?;
 
-    loop {
-        gardener.wait_online(&station).await?;
-        let mut events = gardener.subscribe(&station, "temperature:*").await?;
-        while let Some(event) = events.next().await {
-            match event.missed {
-                Some(0) => {}
-                Some(missed) => println!("missed {missed} events"),
-                None => println!("missed an unknown number of events"),
-            }
-            println!("{}: {} °C", event.name, event.decode::<i32>()?);
+    let mut events = gardener.subscribe("station", "temperature:*").await?;
+    while let Some(event) = events.next().await {
+        match event.missed {
+            Some(0) => {}
+            Some(missed) => println!("missed {missed} events"),
+            None => println!("missed an unknown number of events"),
         }
-        println!("subscription ended");
+        println!("{}: {} °C", event.name, event.decode::<i32>()?);
     }
+    Ok(())
 }

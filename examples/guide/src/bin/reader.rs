@@ -9,7 +9,7 @@ async fn main() -> anyhow::Result<()> {
     let book = env::args().nth(2).context("missing book title")?;
 
     let reader = NApp::builder("reader/*").start().await?;
-    reader.connect(target).keep_trying().await?;
+    reader.connect(target).forever()?;
 
     // A request with the same key joins the job or returns its result.
     let mut job = reader.run("archive", "scan", &3).key(book).await?;

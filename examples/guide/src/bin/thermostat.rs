@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::connection::Tls;
-use nacp::{HandlerError, NApp};
+use nacp::{AppId, HandlerError, NApp};
 use tokio::time::sleep;
 
 #[tokio::main]
@@ -21,7 +21,8 @@ async fn main() -> anyhow::Result<()> {
         .ability("set", (Arc::clone(&degrees), set))
         .start()
         .await?;
-    thermostat.connect(gateway).keep_trying().await?;
+    thermostat.connect(gateway).forever()?;
+    thermostat.wait_online(&AppId::new("gateway")?).await?;
     println!("thermostat is connected");
 
     loop {

@@ -2,7 +2,7 @@ use std::env;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nacp::{HandlerError, JobContext, NApp};
+use nacp::{AppId, HandlerError, JobContext, NApp};
 use tokio::time::sleep;
 
 async fn square(_: JobContext, n: u64) -> Result<u64, HandlerError> {
@@ -20,7 +20,8 @@ async fn main() -> anyhow::Result<()> {
         .at_most(2)
         .start()
         .await?;
-    worker.connect(target).keep_trying().await?;
+    worker.connect(target).forever()?;
+    worker.wait_online(&AppId::new("dispatcher")?).await?;
     println!("{} is connected", worker.app_id());
 
     tokio::signal::ctrl_c().await?;
