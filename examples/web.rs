@@ -1,51 +1,128 @@
-//! Shares a port with an axum server, which passes WebSocket upgrades to the app.
+//! Shares a port with an axum server, which passes WebSocket upgrades to the app. A session cookie authenticates the user.
 //!
 //! `cargo run --features ws --example web -- 127.0.0.1:8000` serves until it is stopped; without an address it calls itself once.
 
+use std::collections::HashMap;
+use std::future::ready;
 use std::io::Write as _;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Router, serve};
 use hyper_util::rt::TokioIo;
+use nacp::auth::{Admission, Applicant};
 use nacp::connection::Channel;
 use nacp::transport::Options;
 use nacp::websocket::{WebSocket, is_same_origin, respond};
-use nacp::{HandlerError, NApp};
+use nacp::{AbilityContext, Builder, HandlerError, NApp, RequestHeaders};
 use tokio::net::TcpListener;
+use tokio::time::Instant;
+
+const LIFETIME: Duration = Duration::from_secs(15 * 60);
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let app = NApp::builder("greeter")
-        .ability("greet", async |name: String| {
-            Ok::<_, HandlerError>(format!("Hello, {name}"))
-        })
-        .start()
-        .await?;
-    let router = Router::new()
-        .route("/", get("An app answers at /nacp"))
-        .route("/nacp", get(upgrade))
-        .with_state(app);
+    let sessions = Sessions::default();
+    let app = greeter(sessions.clone()).start().await?;
+    let login = post(log_in).with_state(sessions.clone());
+    let router = router(app).route("/login", login);
 
     let address = std::env::args().nth(1);
     let listener = TcpListener::bind(address.as_deref().unwrap_or("127.0.0.1:0")).await?;
     let url = format!("ws://{}/nacp", listener.local_addr()?);
     writeln!(std::io::stdout(), "{url}")?;
-    let serving = serve(listener, router);
+    let serving = serve(
+        listener,
+        router.into_make_service_with_connect_info::<SocketAddr>(),
+    );
     if address.is_some() {
         return Ok(serving.await?);
     }
     tokio::spawn(serving.into_future());
 
     let caller = NApp::builder("caller").start().await?;
-    let greeter = caller.connect(url).await?;
-    let greeting: String = caller.request(greeter, "greet", "web").await?;
+    // A browser sends its cookies by itself.
+    let cookie = sessions.log_in("ann", LIFETIME).ok_or("no random source")?;
+    let headers = RequestHeaders::new().with("Cookie", cookie)?;
+    let greeter = caller.connect(url).http_headers(headers).await?;
+    let greeting: String = caller.request(greeter, "greet", &()).await?;
     writeln!(std::io::stdout(), "{greeting}")?;
     caller.terminate().await;
     Ok(())
+}
+
+#[derive(Clone)]
+struct User {
+    name: String,
+}
+
+/// Stands in for the web application's session store.
+#[derive(Clone, Default)]
+pub(crate) struct Sessions(Arc<Mutex<HashMap<String, (User, Instant)>>>);
+
+impl Sessions {
+    /// Replaces a user's session, and returns its cookie.
+    pub(crate) fn log_in(&self, name: &str, lifetime: Duration) -> Option<String> {
+        let mut token = [0; 16];
+        getrandom::fill(&mut token).ok()?;
+        let cookie = format!("session={:032x}", u128::from_be_bytes(token));
+        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        sessions.retain(|_, (user, _)| user.name != name);
+        let user = User { name: name.into() };
+        sessions.insert(cookie.clone(), (user, Instant::now() + lifetime));
+        Some(cookie)
+    }
+
+    fn admit(&self, applicant: &Applicant) -> Admission {
+        let mut cookies = applicant
+            .headers
+            .get("cookie")
+            .unwrap_or_default()
+            .split("; ");
+        let cookie = cookies.find(|cookie| cookie.starts_with("session="));
+        let sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match cookie.and_then(|cookie| sessions.get(cookie)) {
+            Some((user, expiry)) if *expiry > Instant::now() => Admission::admit()
+                // The next user of this app id does not receive what was queued for this one.
+                .principal(&user.name)
+                // The page then reconnects, with the cookie that it has by then.
+                .expires_in(*expiry - Instant::now())
+                .value(user.clone()),
+            _ => Admission::refuse(),
+        }
+    }
+}
+
+pub(crate) fn greeter(sessions: Sessions) -> Builder {
+    NApp::builder("greeter")
+        .policy_with(move |applicant| ready(sessions.admit(&applicant)))
+        .ability("greet", async |ctx: AbilityContext, (): ()| {
+            match ctx.extension::<User>() {
+                Some(user) => Ok(format!("Hello, {}", user.name)),
+                None => Err(HandlerError::rejected("not logged in")),
+            }
+        })
+}
+
+pub(crate) fn router(app: NApp) -> Router {
+    Router::new()
+        .route("/", get("POST /login, then connect to /nacp"))
+        .route("/nacp", get(upgrade))
+        .with_state(app)
+}
+
+/// A real application checks a password here, and marks the cookie `Secure`.
+async fn log_in(State(sessions): State<Sessions>) -> Response {
+    match sessions.log_in("guest", LIFETIME) {
+        Some(cookie) => [("set-cookie", cookie + "; HttpOnly; SameSite=Strict")].into_response(),
+        None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
 }
 
 /// Checks the `Host` header, to prevent DNS rebinding.
@@ -55,7 +132,12 @@ fn is_allowed_host(request: &Request) -> bool {
     matches!(host, Some("localhost" | "127.0.0.1"))
 }
 
-async fn upgrade(State(app): State<NApp>, mut request: Request) -> Response {
+async fn upgrade(
+    State(app): State<NApp>,
+    ConnectInfo(remote): ConnectInfo<SocketAddr>,
+    mut request: Request,
+) -> Response {
+    // Without the `Origin` check, another site's page could connect with the user's cookie.
     if !is_allowed_host(&request) || !is_same_origin(&request) {
         return StatusCode::FORBIDDEN.into_response();
     }
@@ -63,11 +145,14 @@ async fn upgrade(State(app): State<NApp>, mut request: Request) -> Response {
         Ok(response) => response,
         Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
     };
+    let headers = request.headers().iter().collect();
     let upgraded = hyper::upgrade::on(&mut request);
     tokio::spawn(async move {
         if let Ok(stream) = upgraded.await {
             let socket = WebSocket::server(TokioIo::new(stream));
-            app.accept(Channel::from_io(socket, &Options::default()));
+            let channel = Channel::from_io(socket, &Options::default());
+            // The policy sees both, and refusals are throttled by address.
+            app.accept(channel.headers(headers).remote(remote.to_string()));
         }
     });
     response.map(|()| Body::empty())

@@ -135,6 +135,7 @@ pub struct Builder {
     handlers: Handlers,
     middleware: Vec<Middleware>,
     policy: Option<Arc<dyn RegisterPolicy>>,
+    pub(crate) admission_policy: Option<nacp_runtime::AdmissionPolicy>,
     admits_everybody: bool,
     reconnect: Reconnect,
     auth: Option<Payload>,
@@ -180,6 +181,7 @@ impl Builder {
             handlers: Handlers::default(),
             middleware: Vec::new(),
             policy: None,
+            admission_policy: None,
             admits_everybody: false,
             reconnect: Reconnect::default(),
             auth: None,
@@ -305,6 +307,7 @@ impl Builder {
     #[doc(alias = "authentication")]
     pub fn policy(mut self, policy: impl RegisterPolicy) -> Self {
         self.policy = Some(Arc::new(policy));
+        self.admission_policy = None;
         self
     }
 
@@ -504,10 +507,11 @@ impl Builder {
             _ => (config, None),
         };
         let mut config = config.decl(decl);
-        if self.policy.is_some() {
+        let has_policy = self.policy.is_some() || self.admission_policy.is_some();
+        if has_policy {
             config = config.admittance(Admittance::Ask);
         }
-        let mut sockets = self.sockets.unix_world_accessible(self.policy.is_some());
+        let mut sockets = self.sockets.unix_world_accessible(has_policy);
         if let Some(bytes) = self.max_message_bytes {
             sockets = sockets.options(|options| limited(options, bytes));
         }
@@ -524,7 +528,7 @@ impl Builder {
         }
         let listeners = bind(&*transport, self.listens).await?;
         if let Some(address) = beyond_loopback(&listeners) {
-            if self.policy.is_none() && !self.admits_everybody {
+            if !has_policy && !self.admits_everybody {
                 return Err(StartError::Open { address });
             }
             let ruling = |name| {
@@ -539,6 +543,7 @@ impl Builder {
         let mut options = nacp_runtime::Options::new(transport, &listeners);
         options.middleware = self.middleware;
         options.policy = self.policy;
+        options.admission_policy = self.admission_policy;
         options.fabric = self.fabric;
         options.storage = self.storage.map(|storage| storage.inner);
         options.hub = self.hub.map(|hub| hub.inner);

@@ -97,7 +97,8 @@ macro_rules! common {
                 self.invocation.headers()
             }
 
-            /// Returns a clone of the value of this type that [middleware](crate::middleware) has attached.
+            /// Returns a clone of the value of this type that [middleware](crate::middleware) has attached, or else the
+            /// [policy](crate::auth::Admission::value).
             pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
                 self.invocation.extension()
             }
@@ -133,6 +134,20 @@ macro_rules! common {
             #[doc(alias = "cancelled")]
             pub async fn interrupted(&self) -> Interrupted {
                 self.invocation.interrupted().await
+            }
+
+            /// Waits until the app has begun to [drain](NApp::drain), [finish its jobs](NApp::finish_jobs) or
+            /// [terminate](NApp::terminate), and returns at once if it already has.
+            ///
+            /// The handler is not interrupted. An endless stream or a long poll uses this to return early, so that a drain
+            /// does not wait for its limit.
+            ///
+            /// # Cancel safety
+            ///
+            /// This method is cancel safe.
+            #[doc(alias("shutdown", "graceful"))]
+            pub async fn draining(&self) {
+                self.invocation.draining().await;
             }
 
             /// Returns when the caller's timeout expires. Returns `None` if the caller sent no

@@ -1,13 +1,54 @@
 use std::collections::HashMap;
 use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use nacp_proto::{AppId, Payload};
-use subtle::ConstantTimeEq;
+use nacp_runtime::{Admission, AdmissionPolicy};
+use subtle::{Choice, ConstantTimeEq};
 
-use crate::{Applicant, Decision, NApp, RegisterPolicy};
+use crate::{Applicant, Builder, Decision, NApp, RegisterPolicy};
+
+/// # Sessions
+impl Builder {
+    /// Sets an async function as the [policy](Self::policy). Its [`Admission`] can have a principal, an expiry, and a value for
+    /// handlers. If it panics or takes over 10 s, the app is asked to retry later.
+    ///
+    /// It is also asked each time a native app comes online through a gateway, where there is no credential.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use nacp::auth::{Admission, Applicant};
+    /// use nacp::{AbilityContext, HandlerError, NApp};
+    ///
+    /// #[derive(Clone)]
+    /// struct User(String);
+    ///
+    /// # async fn verify(_: &Applicant) -> Option<(User, Duration)> { None }
+    /// let server = NApp::builder("server")
+    ///     .policy_with(async |applicant: Applicant| match verify(&applicant).await {
+    ///         Some((user, left)) => Admission::admit().principal(&user.0).expires_in(left).value(user),
+    ///         None => Admission::refuse(),
+    ///     })
+    ///     .ability("whoami", async |ctx: AbilityContext, (): ()| {
+    ///         Ok::<_, HandlerError>(ctx.extension::<User>().map(|user| user.0))
+    ///     });
+    /// ```
+    #[doc(alias("session", "principal"))]
+    pub fn policy_with<Fut>(
+        mut self,
+        policy: impl Fn(Applicant) -> Fut + Send + Sync + 'static,
+    ) -> Self
+    where
+        Fut: Future<Output = Admission> + Send + 'static,
+    {
+        self.admission_policy = Some(AdmissionPolicy::new(policy));
+        self
+    }
+}
 
 /// # Revoking access
 impl NApp {
@@ -16,6 +57,9 @@ impl NApp {
     ///
     /// Their links go offline, so an app that returns with valid credentials within the grace period resumes. The policy
     /// sees the original credential, unless it exceeds 8 KiB. Without a policy, and for apps behind a gateway, nothing is checked.
+    ///
+    /// A new [`Admission`] replaces the connection's expiry and value. If it has expired or names another principal, the
+    /// connection is closed too, and in the latter case the link is dropped.
     ///
     /// # Cancel safety
     ///
@@ -30,36 +74,75 @@ impl NApp {
 ///
 /// Secrets are compared in constant time. By default they are sent only over encrypted or local
 /// connections; see [`expose_auth`](crate::Builder::expose_auth).
+///
+/// Clones share their secrets, so keep one to change them while the app runs. A change applies to later registrations, and
+/// [`NApp::revise_policy`] applies it to open connections.
+///
+/// ```
+/// # async fn rotate(server: nacp::NApp, secrets: nacp::Secrets, agents: nacp::AppId) {
+/// secrets.set(agents.clone(), ["old", "new"]);
+/// // … once the agents have the new secret:
+/// secrets.set(agents, ["new"]);
+/// server.revise_policy().await;
+/// # }
+/// ```
 #[derive(Clone, Default)]
 pub struct Secrets {
-    secrets: HashMap<AppId, Box<[u8]>>,
+    secrets: Arc<Mutex<Table>>,
 }
+
+type Table = HashMap<AppId, Vec<Box<[u8]>>>;
 
 impl Secrets {
     /// Creates a policy that admits only these apps. A prefix such as `render/*` sets one secret
     /// for all ids under it.
     pub fn new<S: AsRef<[u8]>>(secrets: impl IntoIterator<Item = (AppId, S)>) -> Self {
-        let secrets = secrets.into_iter();
-        Self {
-            secrets: secrets
-                .map(|(app, secret)| (app, secret.as_ref().into()))
-                .collect(),
+        let policy = Self::default();
+        for (app, secret) in secrets {
+            policy.set(app, [secret]);
         }
+        policy
+    }
+
+    /// Replaces the secrets of an app or a prefix. Any one of them admits it. With none it is refused, even if a prefix covers it.
+    #[doc(alias("rotate", "insert"))]
+    pub fn set<S: AsRef<[u8]>>(&self, app: AppId, secrets: impl IntoIterator<Item = S>) {
+        let secrets = secrets.into_iter().map(|it| it.as_ref().into()).collect();
+        self.lock().insert(app, secrets);
+    }
+
+    /// Removes the entry of an app or a prefix, and returns whether there was one. A prefix that covers it then applies.
+    pub fn remove(&self, app: &AppId) -> bool {
+        self.lock().remove(app).is_some()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.secrets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn are_met_by(&self, app: &AppId, auth: &Payload) -> bool {
         let text = || auth.decode::<String>().ok().map(Bytes::from);
-        let given = auth.as_byte_string().or_else(text);
-        let secret = app.lookup(|app| self.secrets.get(app));
         // An empty secret usually comes from an unset variable or an empty file.
-        let known = secret.filter(|secret| !secret.is_empty()).zip(given);
-        known.is_some_and(|(secret, given)| given.ct_eq(secret).into())
+        let Some(given) = auth
+            .as_byte_string()
+            .or_else(text)
+            .filter(|it| !it.is_empty())
+        else {
+            return false;
+        };
+        let table = self.lock();
+        let secrets = app.lookup(|app| table.get(app)).into_iter().flatten();
+        secrets
+            .fold(Choice::from(0), |is_met, secret| {
+                is_met | given.ct_eq(secret)
+            })
+            .into()
     }
 }
 
 impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.secrets.keys()).finish()
+        f.debug_set().entries(self.lock().keys()).finish()
     }
 }
 

@@ -1,8 +1,9 @@
 //! What an endpoint requires of its driver.
 
+use std::fmt;
 use std::time::Instant;
 
-use nacp_link::{Answer, Event, RunningId, Token, Undelivered};
+use nacp_link::{Answer, Event, PolicyValue, RunningId, Token, Undelivered};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Signal, Text};
 
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
@@ -133,7 +134,6 @@ pub enum Effect {
 }
 
 /// What a job handler starts with.
-#[derive(Debug)]
 #[non_exhaustive]
 pub struct Start {
     /// Identifies this execution.
@@ -160,7 +160,28 @@ pub struct Start {
     pub checkpoint: Option<Payload>,
     /// The signals that arrived before the start.
     pub mailbox: Mailbox,
+    /// The value with which that caller was admitted. `None` for a restored job, and for a hub's.
+    pub policy_value: Option<PolicyValue>,
     pub(crate) opening: Option<Box<Opening>>,
+}
+
+/// Omits the values of headers, which may be credentials.
+impl fmt::Debug for Start {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Start")
+            .field("run", &self.run)
+            .field("handler", &self.handler)
+            .field("name", &self.name)
+            .field("key", &self.key)
+            .field("attempt", &self.attempt)
+            .field("from", &self.from)
+            .field("request", &self.request)
+            .field("deadline", &self.deadline)
+            .field("argument", &self.argument)
+            .field("checkpoint", &self.checkpoint)
+            .field("headers", &self.headers.keys())
+            .finish_non_exhaustive()
+    }
 }
 
 /// A partial result, with its position in the stream.

@@ -84,4 +84,8 @@ causes! {
     LimitReached = "limit-reached",
     /// This node terminated.
     Terminated = "terminated",
+    /// We closed the connection because its admission had expired.
+    Expired = "expired",
+    /// The app was admitted as another principal.
+    PrincipalChanged = "principal-changed",
 }

@@ -39,14 +39,14 @@ use crate::timers::{Alarm, Timer};
 use crate::wire_level::WireLevel;
 use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
-    NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
+    NodeInfo, PeerId, Source, Terms, Token, Totals, Transmit, Wish,
 };
 use draining::Delivery;
 use ending::Phase;
 use evicted::EvictedLinks;
 use gateway::{Fabric, Watchers};
 use memory::Memory;
-use registration::{Admission, Dials};
+use registration::{Admission, Admitted, Dials, Via};
 use routing::{Gateways, INTRODUCE, Introduced, Links};
 
 /// Which side opened a connection.
@@ -77,6 +77,8 @@ pub struct Node {
     /// Boxed, so that spare capacity costs little.
     peers: SlotMap<PeerId, Box<Peer>>,
     admission: Admission,
+    /// `None` unless the policy sets terms.
+    admitted: Option<Box<Admitted>>,
     dials: Dials,
     links: Links,
     gateways: Gateways,
@@ -122,6 +124,7 @@ impl Node {
             out,
             peers: SlotMap::with_key(),
             admission: Admission::default(),
+            admitted: None,
             dials: Dials::default(),
             links: Links::default(),
             gateways: Gateways::default(),

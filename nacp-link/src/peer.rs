@@ -17,9 +17,9 @@ use nacp_queue::Place;
 
 use crate::config::Legacy;
 use crate::ids::{DialId, LinkKey, PeerId};
-use crate::out::Out;
+use crate::out::{self, Out};
 use crate::timers::{Alarm, Timer};
-use crate::{AuthorizeId, Source, Transmit};
+use crate::{AuthorizeId, Source, Terms, Transmit};
 use acks::Acks;
 pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
 pub use transfers::TRANSFER_PAUSE;
@@ -40,6 +40,9 @@ const MAX_KEPT: u64 = 1 << 20;
 
 /// A connection that accepts no relayed message for this long counts as stalled when memory is short.
 const STALLED: Duration = Duration::from_secs(1);
+
+/// The parent id of the ACK that announces the close of an expired connection. An app that does not know it ignores it.
+pub(crate) const EXPIRY: MessageId = MessageId::sequenced(out::NO_PLACE, 2);
 
 /// How far a peer has come.
 #[derive(Debug)]
@@ -70,10 +73,11 @@ pub(crate) struct Applicant {
     pub(crate) is_our_gateway: bool,
     /// Whether the policy denies it the link of an earlier instance.
     pub(crate) starts_fresh: bool,
+    pub(crate) terms: Terms,
 }
 
 impl Applicant {
-    pub(crate) const fn new(app: AppId, id: MessageId, register: Register) -> Self {
+    pub(crate) fn new(app: AppId, id: MessageId, register: Register) -> Self {
         Self {
             app,
             id,
@@ -82,6 +86,7 @@ impl Applicant {
             asked: None,
             is_our_gateway: false,
             starts_fresh: false,
+            terms: Terms::default(),
         }
     }
 }
@@ -161,7 +166,7 @@ pub(crate) struct Peer {
     kept: Option<Box<Kept>>,
     is_paused: bool,
     transfers: Option<Box<Transfers>>,
-    /// When a peer that is not bound is given up.
+    /// When a peer that is not bound is given up, or the admission of a bound one expires.
     limit: Option<Instant>,
     alarm: Alarm,
 }
@@ -224,6 +229,11 @@ impl Peer {
         out.timers.clear(&mut self.alarm);
         out.timers.set(&mut self.alarm, limit);
         std::mem::replace(&mut self.stage, stage)
+    }
+
+    pub(crate) fn set_limit(&mut self, limit: Option<Instant>, out: &mut Out) {
+        self.limit = limit;
+        out.timers.set(&mut self.alarm, limit);
     }
 
     pub(crate) fn applicant(&self) -> Option<&Applicant> {

@@ -1,9 +1,10 @@
+use std::fmt;
 use std::time::Duration;
 
 use nacp_proto::{AppId, Body, Headers, Payload, RequestKind, RequestOptions, Text};
 
 /// An outgoing request, for [`Node::request`](crate::Node::request).
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Clone, PartialEq)]
 #[expect(clippy::exhaustive_structs, reason = "built by whoever asks")]
 pub struct Request {
     /// The destination app.
@@ -20,6 +21,21 @@ pub struct Request {
     pub key: Option<Text>,
     /// Metadata that is sent to a native app.
     pub headers: Headers,
+}
+
+/// Omits the values of headers, which may be credentials.
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request")
+            .field("to", &self.to)
+            .field("kind", &self.kind)
+            .field("target", &self.target)
+            .field("payload", &self.payload)
+            .field("limit", &self.limit)
+            .field("key", &self.key)
+            .field("headers", &self.headers.keys())
+            .finish_non_exhaustive()
+    }
 }
 
 impl Request {

@@ -94,7 +94,7 @@ pub enum RequestKind {
 }
 
 /// The extension fields of a request between native peers (specification, section 15).
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 #[expect(clippy::exhaustive_structs, reason = "built by whoever asks")]
 pub struct RequestOptions {
     /// For a partial result or status, the id of the request that started the job.
@@ -105,6 +105,18 @@ pub struct RequestOptions {
     pub limit_ms: Option<u64>,
     /// Application metadata.
     pub headers: Headers,
+}
+
+/// Omits the values of headers, which may be credentials.
+impl fmt::Debug for RequestOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RequestOptions")
+            .field("parent_id", &self.parent_id)
+            .field("key", &self.key)
+            .field("limit_ms", &self.limit_ms)
+            .field("headers", &self.headers.keys())
+            .finish_non_exhaustive()
+    }
 }
 
 /// Input or a control command for a running job.

@@ -36,7 +36,7 @@ mod subscribe;
 mod timer;
 
 use std::fmt;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Instant;
 
@@ -101,7 +101,9 @@ pub struct Driver {
     members_changed: Notify,
     /// Notified when the network changes.
     network: Notify,
-    /// Notified after every input while the app drains.
+    /// Whether any kind of shutdown has begun.
+    is_draining: AtomicBool,
+    /// Notified when a shutdown begins, and after every input while the app drains.
     calls_changed: Notify,
     scheduler: Scheduler,
     /// The tasks that end with the node.
@@ -157,6 +159,9 @@ impl Driver {
         mut options: Options,
     ) -> Arc<Self> {
         endpoint.node_mut().enable_fast_path();
+        if options.admission_policy.is_some() {
+            endpoint.node_mut().enable_terms();
+        }
         let (notices, pending_notices) = Notices::new();
         let (remotes, mut table) = (Arc::default(), Handlers::new());
         handlers::register(
@@ -197,6 +202,7 @@ impl Driver {
             flush: Notify::new(),
             members_changed: Notify::new(),
             network: Notify::new(),
+            is_draining: AtomicBool::new(false),
             calls_changed: Notify::new(),
             scheduler: Scheduler::new(Handle::current()),
             tasks: TaskTracker::new(),
@@ -230,6 +236,12 @@ impl Driver {
     fn spawn_tracked(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.scheduler
             .spawn_wakeable(Box::pin(self.tasks.track_future(task)));
+    }
+
+    /// Completes [`Invocation::draining`].
+    fn announce_drain(&self) {
+        self.is_draining.store(true, Ordering::SeqCst);
+        self.calls_changed.notify_waiters();
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -58,6 +58,7 @@ pub use machine::system_memory;
 pub use name::ReservedId;
 pub use observers::links::LinkWatch;
 pub use pending::inbox::{CallStatus, Item};
+pub use policy::admission::{Admission, AdmissionPolicy};
 pub use policy::builtin::{Allowlist, Certificates, Users};
 pub use policy::{Applicant, RegisterPolicy};
 pub use reconnect::Reconnect;

@@ -1,5 +1,6 @@
 //! Authentication of apps that register.
 
+pub(crate) mod admission;
 pub(crate) mod builtin;
 
 use async_trait::async_trait;

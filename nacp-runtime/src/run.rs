@@ -2,19 +2,19 @@
 
 use std::any::Any;
 use std::cell::Cell;
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
-use nacp_link::{Answer, Requested, RunningId, Undelivered};
+use nacp_link::{Answer, PolicyValue, Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
 use crate::clock::now;
 use crate::watched::Watched;
 
-#[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) from: AppId,
     pub(crate) id: MessageId,
@@ -30,6 +30,20 @@ pub(crate) struct Run {
     wants_yield: AtomicBool,
     /// Most ability calls never need it.
     pub(crate) input: LazyLock<Box<Watched<Input>>>,
+}
+
+/// Omits the values of headers, which may be credentials.
+impl fmt::Debug for Run {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Run")
+            .field("from", &self.from)
+            .field("id", &self.id)
+            .field("name", &self.name)
+            .field("deadline", &self.deadline)
+            .field("owner", &self.owner)
+            .field("headers", &self.headers().keys())
+            .finish_non_exhaustive()
+    }
 }
 
 thread_local! {
@@ -69,11 +83,12 @@ pub(crate) struct Input {
     pub(crate) middleware: Option<Box<MiddlewareState>>,
 }
 
-/// Kept apart, since most runs have no middleware.
+/// Kept apart, since most runs have no middleware, and no value from a policy.
 #[derive(Debug, Default)]
 pub(crate) struct MiddlewareState {
     /// What middleware has attached, the newest last.
     pub(crate) extensions: Vec<Arc<dyn Any + Send + Sync>>,
+    pub(crate) policy_value: Option<PolicyValue>,
     /// Set once middleware has started a handler with streams. It is a failure until the handler returns.
     pub(crate) stream_outcome: Option<Answer>,
 }
@@ -131,7 +146,15 @@ impl Run {
             input: LazyLock::new(Box::default),
         };
         run.input.lock().mailbox = start.mailbox;
+        if let Some(value) = &start.policy_value {
+            run.attach(value);
+        }
         (Arc::new(run), start.argument)
+    }
+
+    #[cold]
+    pub(crate) fn attach(&self, value: &PolicyValue) {
+        self.input.lock().middleware().policy_value = Some(value.clone());
     }
 
     pub(crate) fn headers(&self) -> &Headers {

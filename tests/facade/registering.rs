@@ -237,7 +237,8 @@ async fn a_node_that_ends_during_the_policy_settles_at_once() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn one_applicant_too_many_of_an_address_is_to_try_again() -> Outcome {
     let b = NApp::builder("b").policy(Slow).start().await?;
-    let answers = (0..65).map(|n| {
+    // 128 are exempt from the throttle, and 64 may wait for it.
+    let answers = (0..=128 + 64).map(|n| {
         let (near, far) = tokio::io::duplex(16 << 10);
         b.accept(Channel::from_io(far, &Options::default()).remote("10.0.0.1:7000"));
         let mut a = Hand::over(&format!("a{n}"), "b", near);

@@ -1,7 +1,11 @@
 //! Late starts, deploys, changing credentials and dead connections, in virtual time.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
+mod admissions;
 mod balancing;
 mod dialling;
-mod silence;
+mod draining;
 mod holding;
+mod refusals;
+mod silence;
+mod tokens;

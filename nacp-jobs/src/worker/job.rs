@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use nacp_link::{Answer, JobAccess, JobAction, Token, Wish};
+use nacp_link::{Answer, JobAccess, JobAction, PolicyValue, Token, Wish};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Text};
 
 use super::attempt::Attempt;
@@ -56,6 +56,7 @@ pub(super) struct Detail {
     /// Set until the start if its caller has opened streams.
     pub(super) opening: Option<Box<Opening>>,
     pub(super) mailbox: Mailbox,
+    pub(super) policy_value: Option<PolicyValue>,
     pub(super) checkpoint: Option<Payload>,
     pub(super) progress: Option<Payload>,
     pub(super) next_part: u64,

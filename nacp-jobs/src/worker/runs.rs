@@ -102,6 +102,7 @@ impl Runs {
             },
             checkpoint: job.checkpoint().cloned(),
             mailbox: std::mem::take(&mut job.detail().mailbox),
+            policy_value: job.detail().policy_value.clone(),
             opening: job.detail().opening.take(),
         })));
     }

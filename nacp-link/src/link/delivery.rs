@@ -9,7 +9,7 @@ use nacp_queue::{Place, Rank};
 use super::Link;
 use super::outbound::{self, Acceptance, Evidence, Outbound, Outgoing, Submission};
 use crate::out::{self, Out};
-use crate::peer::Peer;
+use crate::peer::{EXPIRY, Peer};
 use crate::record::Record;
 use crate::report::{MessageReport, Reason};
 use crate::{PeerId, Refused, Token, Undelivered};
@@ -113,6 +113,9 @@ impl Link {
     #[inline]
     pub(crate) fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if out::is_aside(id) {
+            if *id == EXPIRY && self.own_peer().is_some() {
+                self.excuse_disconnect();
+            }
             self.liveness.handle_ack(id);
             return true;
         }
@@ -127,6 +130,11 @@ impl Link {
             self.discard(place, Undeliverable::SEND_FAILED, out);
             out.touch(self.cx.key);
         }
+    }
+
+    /// Notes that the connection is about to end for a reason that no message has caused.
+    pub(crate) const fn excuse_disconnect(&mut self) {
+        self.outbound.excuse_disconnect();
     }
 
     /// Counts evidence against a suspected poison message, and fails it once there is enough.

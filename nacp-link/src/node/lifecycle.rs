@@ -76,6 +76,14 @@ impl Node {
         if !link.go_offline(cause, &mut self.out) {
             return;
         }
+        if let Some(admitted) = self
+            .admitted
+            .as_mut()
+            .filter(|_| cause != Cause::Reintroduced)
+        {
+            // The app may return as another principal.
+            admitted.withdraw_offers(key);
+        }
         let stage = own.and_then(|peer| Some(self.peers.get(peer)?.stage()));
         let has_unregistered = matches!(stage, Some(Stage::Unregistered { .. }));
         if let Some(peer) = own {
@@ -111,6 +119,9 @@ impl Node {
         let Some(mut link) = self.links.remove(key) else {
             return;
         };
+        if let Some(admitted) = &mut self.admitted {
+            admitted.remove(key);
+        }
         let app = link.app().clone();
         let was_gateway = self.gateways.contains(key);
         self.gateways.remove(key);

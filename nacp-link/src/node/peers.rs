@@ -1,6 +1,7 @@
 //! The life of a connection, and what its transport has accepted.
 
 use super::*;
+use crate::report::Reason;
 
 impl Node {
     /// Adds a new connection. It is closed at once if it exceeds a limit.
@@ -50,6 +51,13 @@ impl Node {
         if let Stage::Unregistered { link, .. } = peer.stage() {
             let link = *link;
             return self.drop_link(link, Cause::Unregistered);
+        }
+        if let Stage::Bound(link) = *peer.stage() {
+            return self.expire(id, link);
+        }
+        if peer.applicant().is_some() {
+            // Its admission has expired during a takeover probe.
+            return self.refuse_applicant(id, Reason::LimitReached);
         }
         self.close_for(id, "handshake-timeout");
     }

@@ -2,10 +2,13 @@
 
 mod accepting;
 mod admission;
+mod admitted;
 mod dialling;
 mod dials;
+mod terms;
 
 pub(super) use admission::Admission;
+pub(super) use admitted::{Admitted, Via};
 pub(super) use dials::Dials;
 
 use super::*;
@@ -31,7 +34,16 @@ impl Node {
     }
 
     /// Brings a link online on the connection whose handshake has succeeded.
-    pub(super) fn bind(&mut self, peer: PeerId, key: LinkKey, info: PeerInfo, was_dialled: bool) {
+    pub(super) fn bind(
+        &mut self,
+        peer: PeerId,
+        key: LinkKey,
+        info: PeerInfo,
+        terms: Terms,
+        was_dialled: bool,
+    ) {
+        let expiry = terms.expiry;
+        self.apply_terms(key, terms);
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
         };
@@ -43,7 +55,7 @@ impl Node {
         }
         known.belongs_to(link.memory().account());
         self.admission.remove_peer(peer);
-        known.enter(Stage::Bound(key), None, &mut self.out);
+        known.enter(Stage::Bound(key), expiry, &mut self.out);
         let native = info.native.is_some();
         self.out.transmit(Transmit::Registered { peer, native });
         link.session_mut().begin_epoch();

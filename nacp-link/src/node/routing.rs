@@ -115,7 +115,8 @@ impl Node {
         let is_on_route = known.is_some_and(|link| link.peer() == Some(peer));
         let is_native =
             id.sequence().is_some() && !known.is_some_and(|link| link.session().is_foreign());
-        if is_native && !is_on_route && !needs_no_route {
+        let has_terms = || self.links.key(from).is_some_and(|key| self.has_terms(key));
+        if !is_on_route && !needs_no_route && (is_native || has_terms()) {
             let asks = matches!(
                 decoded.body(),
                 Some(Body::Request { .. } | Body::Signal { .. } | Body::Subscribe { .. })

@@ -53,6 +53,7 @@ mod subscriptions;
 mod takeover;
 mod telling;
 mod terminate;
+mod terms;
 mod timers;
 mod typescript;
 mod unregister;

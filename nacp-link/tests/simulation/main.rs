@@ -25,6 +25,7 @@ mod neighbour;
 mod plan;
 mod run;
 mod settle;
+mod terms;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -219,6 +219,11 @@ impl Plan {
         self.seed % 17 == 6
     }
 
+    /// Whether admissions have principals and expire.
+    pub(crate) const fn has_terms(&self) -> bool {
+        self.seed % 7 == 5
+    }
+
     /// From here on nothing breaks any more.
     pub(crate) fn healed(&self) -> Duration {
         let is_poison = |(_, step): &(Duration, Step)| matches!(step, Step::Poison { .. });

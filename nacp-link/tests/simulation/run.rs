@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use nacp_link::{
-    Authorize, DialId, Event, Interest, LinkState, MessageReport, Refused, Request, Requested,
-    RunningId, Settlement, SubscriptionId, Token, Verdict,
+    Authorize, DialId, Event, Interest, LinkState, MessageReport, PeerId, Refused, Request,
+    Requested, RunningId, Settlement, SubscriptionId, Token, Verdict,
 };
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 use nacp_test_support::link::{
@@ -29,6 +29,8 @@ enum Due {
     Dial(Host, Host, Life, DialId),
     Unreachable(Host, Life, DialId),
     Cut(usize),
+    /// The admission of a connection has expired.
+    Expired(Host, Life, PeerId),
     /// The way between two hosts may be open again.
     Open(Host, Host),
     /// A handler sends an item, or answers if none is left.
@@ -67,6 +69,8 @@ pub(crate) struct Run {
     /// Whether a new connection accepts and delivers nothing by itself.
     pub(super) is_stepped: bool,
     pub(super) lives: Vec<Life>,
+    /// How often each host has started. Unlike its life, this does not depend on the neighbour.
+    pub(super) boots: Vec<u64>,
     due: BTreeMap<(Duration, u64), Due>,
     count: u64,
     /// How much of what each node told has been looked at: events, what was handled, settlements.
@@ -86,6 +90,8 @@ pub(crate) struct Run {
     hits: HashMap<SubscriptionId, (usize, u64)>,
     /// The number of each request that reached a handler.
     served: HashMap<(Life, RunningId), usize>,
+    /// The principal whose requests each link has carried.
+    pub(super) principals: HashMap<(Life, AppId), u64>,
     neighbour: Option<Neighbour>,
 }
 
@@ -100,6 +106,7 @@ impl Run {
             notes: Vec::new(),
             is_stepped: false,
             lives: vec![0; hosts],
+            boots: vec![0; hosts],
             due: BTreeMap::new(),
             count: 0,
             seen: vec![[0; 3]; hosts],
@@ -112,6 +119,7 @@ impl Run {
             flaps: HashMap::new(),
             hits: HashMap::new(),
             served: HashMap::new(),
+            principals: HashMap::new(),
             neighbour: plan
                 .neighbour
                 .map(|visits| Neighbour::new(plan.seed, visits)),
@@ -209,13 +217,25 @@ impl Run {
             Event::Authorize(asked) => {
                 let now = self.world.now();
                 let verdict = self.verdict(&asked);
-                self.world
-                    .node(host)
-                    .handle_authorized(now, asked.id, verdict);
+                if self.plan.has_terms() {
+                    let terms = self.terms(&asked);
+                    self.world
+                        .node(host)
+                        .handle_admitted(now, asked.id, verdict, terms);
+                    if let Some(lifetime) = self.lifetime().filter(|_| asked.gateway.is_none()) {
+                        // An unregister takes a second.
+                        self.after(lifetime + ms(1001), Due::Expired(host, life, asked.peer));
+                    }
+                } else {
+                    self.world
+                        .node(host)
+                        .handle_authorized(now, asked.id, verdict);
+                }
                 self.world.run();
             }
             Event::Request(requested) => {
                 self.check_limits(host, &requested.from);
+                self.check_principal(host, &requested);
                 self.serve(host, requested);
             }
             Event::Abandoned { running, .. } => {
@@ -251,6 +271,9 @@ impl Run {
                 streams.retain(|_, open| *open != stream);
             }
             Event::Link(change) => {
+                if change.state == LinkState::Dropped {
+                    self.principals.remove(&(life, change.app.clone()));
+                }
                 let app = change.app.as_str();
                 self.note(|| {
                     format!(
@@ -296,7 +319,7 @@ impl Run {
         }
     }
 
-    fn host_of(&self, app: &AppId) -> Option<Host> {
+    pub(super) fn host_of(&self, app: &AppId) -> Option<Host> {
         (0..self.lives.len()).find(|host| name(*host) == app.as_str())
     }
 
@@ -372,6 +395,9 @@ impl Run {
                     self.world.node(host).handle_dial_failed(now, dial);
                 }
             }
+            Due::Expired(host, life, _) if self.lives[host] != life => {}
+            Due::Expired(host, ..) if self.down.contains(&host) => self.after(secs(1), due),
+            Due::Expired(host, _, peer) => self.check_closed(host, peer),
             Due::Cut(wire) => self.world.sever(wire),
             Due::Open(from, to) => self.open(from, to),
             Due::Work(work) => self.work(work),
@@ -380,6 +406,7 @@ impl Run {
     }
 
     fn boot(&mut self, host: Host) {
+        self.boots[host] += 1;
         self.count += 1;
         self.lives[host] = usize::try_from(self.count).unwrap();
         let (hosts, at) = (self.lives.len(), self.world.at());
@@ -388,6 +415,9 @@ impl Run {
         let wanted = Interest::message(MessageReport::SignalError)
             .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
+        if self.plan.has_terms() {
+            self.world.node(host).enable_terms();
+        }
         // Any restart may be an upgrade or a rollback.
         let is_older = self.plan.has_older && self.random(host, 4).is_zero();
         self.world.sites[host].is_older = is_older;

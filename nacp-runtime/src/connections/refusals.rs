@@ -1,12 +1,18 @@
+mod exemptions;
+
+use std::hash::{BuildHasher as _, Hash as _, Hasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::Source;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
+use crate::clock::now;
 use crate::mutex::Mutex;
+use crate::policy::Applicant;
+use exemptions::{Claim, Exemptions};
 
 /// The delay before a source's first refusal. It doubles each time, up to [`LONGEST`].
 const SHORTEST: Duration = Duration::from_millis(100);
@@ -16,10 +22,10 @@ const LONGEST: Duration = Duration::from_secs(5);
 const FORGOTTEN: Duration = Duration::from_secs(60);
 
 /// The limit on a source's concurrently delayed refusals, including those whose client has left. At
-/// the limit, its further registrations wait.
+/// the limit, its further registrations wait. [`Exemptions`] neither wait nor count.
 const DELAYED: usize = 8;
 
-/// The limit on a source's concurrent registrations. Further ones are asked to retry.
+/// The limit on a source's concurrent registrations that are not exempt. Further ones are asked to retry.
 const APPLICANTS: usize = 64;
 
 /// The refusals logged per source and minute, so that unauthenticated peers cannot flood the log.
@@ -36,6 +42,9 @@ pub(crate) struct Refusals(Mutex<HashMap<Source, Arc<Door>>>);
 #[derive(Debug)]
 pub(crate) struct Door {
     delayed: Semaphore,
+    applicants: Semaphore,
+    exemptions: Mutex<Exemptions>,
+    key: RandomState,
     refused: Mutex<Refused>,
     /// The refusals logged in the last minute.
     logged: Mutex<Vec<(Box<str>, Instant)>>,
@@ -48,8 +57,8 @@ struct Refused {
 }
 
 impl Refusals {
-    /// Returns a source's rate limiter, or `None` if it has too many pending registrations.
-    pub(crate) fn door(&self, source: Source) -> Option<Arc<Door>> {
+    /// Returns a source's rate limiter.
+    pub(crate) fn door(&self, source: Source) -> Arc<Door> {
         let mut doors = self.0.lock();
         if doors.len() >= MAX_SOURCES && !doors.contains_key(&source) {
             doors.retain(|_, door| Arc::strong_count(door) > 1 || !door.is_forgotten());
@@ -60,8 +69,7 @@ impl Refusals {
             }
         }
         let door = doors.entry(source).or_insert_with(|| Arc::new(Door::new()));
-        // The table has one, and each applicant.
-        (Arc::strong_count(door) <= APPLICANTS).then(|| Arc::clone(door))
+        Arc::clone(door)
     }
 }
 
@@ -70,21 +78,48 @@ impl Door {
         let last = Instant::now();
         Self {
             delayed: Semaphore::new(DELAYED),
+            applicants: Semaphore::new(APPLICANTS),
+            exemptions: Mutex::default(),
+            key: RandomState::new(),
             refused: Mutex::new(Refused { times: 0, last }),
             logged: Mutex::default(),
         }
     }
 
-    /// Waits as long as too many refusals are delayed.
-    pub(crate) async fn enter(&self) {
-        // It is never closed.
-        drop(self.delayed.acquire().await);
+    /// Hashes everything in which an applicant could place a guess.
+    pub(crate) fn claim(&self, applicant: &Applicant) -> Claim {
+        let mut hasher = self.key.build_hasher();
+        applicant.app.as_str().hash(&mut hasher);
+        let app = hasher.finish();
+        applicant
+            .auth
+            .as_ref()
+            .map(|auth| auth.as_cbor())
+            .hash(&mut hasher);
+        applicant.decl.to_payload().as_cbor().hash(&mut hasher);
+        // That header is a new nonce in each handshake.
+        let headers = applicant
+            .headers
+            .iter()
+            .filter(|(name, _)| *name != "sec-websocket-key");
+        headers.for_each(|header| header.hash(&mut hasher));
+        let credential = hasher.finish();
+        Claim { app, credential }
     }
 
-    /// Waits for as long as it takes to be refused.
-    pub(crate) async fn refuse(&self) {
-        let _delayed = self.delayed.acquire().await;
-        sleep(self.delay()).await;
+    /// Unless the claim is exempt, waits as long as too many refusals are delayed. Returns `None` if too many wait.
+    pub(crate) async fn enter(&self, claim: Claim) -> Option<Entry<'_>> {
+        let mut permit = None;
+        if !self.exemptions.lock().begin(now(), claim) {
+            permit = Some(self.applicants.try_acquire().ok()?);
+            // It is never closed.
+            drop(self.delayed.acquire().await);
+        }
+        Some(Entry {
+            door: self,
+            claim,
+            permit,
+        })
     }
 
     fn delay(&self) -> Duration {
@@ -94,7 +129,7 @@ impl Door {
             refused.times = 0;
         }
         let delay = SHORTEST * 2_u32.pow(refused.times.min(10));
-        refused.times += 1;
+        refused.times = refused.times.saturating_add(1);
         refused.last = now;
         delay.min(LONGEST)
     }
@@ -120,6 +155,38 @@ impl Door {
     }
 }
 
+/// A registration whose credential may be checked.
+pub(crate) struct Entry<'a> {
+    door: &'a Door,
+    claim: Claim,
+    /// `None` if it is exempt.
+    permit: Option<SemaphorePermit<'a>>,
+}
+
+impl Entry<'_> {
+    pub(crate) fn admit(self) {
+        self.door.exemptions.lock().checked(self.claim, None);
+    }
+
+    /// Waits for as long as it takes to be refused.
+    pub(crate) async fn refuse(self) {
+        self.door.exemptions.lock().checked(self.claim, Some(now()));
+        let _delayed = match self.permit {
+            Some(_) => self.door.delayed.acquire().await.ok(),
+            None => None,
+        };
+        sleep(self.door.delay()).await;
+    }
+}
+
+impl Drop for Entry<'_> {
+    fn drop(&mut self) {
+        if self.permit.is_none() {
+            self.door.exemptions.lock().finish(self.claim);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,7 +197,7 @@ mod tests {
         let refusals = Refusals::default();
         let door = |last| {
             let ip = IpAddr::from([10, 0, 0, last]);
-            refusals.door(Source::address(ip)).unwrap()
+            refusals.door(Source::address(ip))
         };
         let delays = (0..8).map(|_| door(1).delay().as_millis());
         assert!(delays.eq([100, 200, 400, 800, 1600, 3200, 5000, 5000]));
@@ -142,7 +209,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_refusal_is_told_once_a_minute_and_not_with_many_others() {
         let refusals = Refusals::default();
-        let is_news = |user, what| refusals.door(Source::User(user)).unwrap().is_news(what);
+        let is_news = |user, what| refusals.door(Source::User(user)).is_news(what);
         let logged = ["bob", "bob", "eve", "tls", "ann", "joe"].map(|what| is_news(1, what));
         assert_eq!(logged, [true, false, true, true, true, false]);
         assert!(is_news(2, "bob"));
@@ -151,28 +218,32 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_is_judged_while_eight_refusals_of_his_source_are_delayed() {
-        let refusals = Arc::new(Refusals::default());
-        let eve = Source::User(1);
-        for _ in 0..DELAYED {
-            let door = refusals.door(eve).unwrap();
-            tokio::spawn(async move { door.refuse().await });
+    async fn no_further_guess_is_checked_while_eight_refusals_of_its_source_are_delayed() {
+        let refusals = Refusals::default();
+        let [eve, other] = [1, 2].map(|user| refusals.door(Source::User(user)));
+        let guess = |credential| Claim { app: 0, credential };
+        let _exempt = (eve.enter(guess(0)).await, other.enter(guess(0)).await);
+        for n in 1..=DELAYED as u64 {
+            let door = Arc::clone(&eve);
+            tokio::spawn(async move { door.enter(guess(n)).await.unwrap().refuse().await });
         }
         tokio::task::yield_now().await;
         let began = Instant::now();
-        refusals.door(Source::User(2)).unwrap().enter().await;
+        other.enter(guess(9)).await.unwrap();
         assert_eq!(began.elapsed(), Duration::ZERO);
-        refusals.door(eve).unwrap().enter().await;
+        let mut entries = Vec::new();
+        while let Some(entry) = eve.enter(guess(9)).await {
+            entries.push(entry);
+        }
         assert_eq!(began.elapsed(), SHORTEST);
-        let doors: Vec<_> = std::iter::from_fn(|| refusals.door(eve)).collect();
-        assert!(doors.len() < APPLICANTS);
+        assert_eq!(entries.len(), APPLICANTS - (DELAYED - 1));
     }
 
     #[tokio::test(start_paused = true)]
     async fn no_number_of_sources_takes_more_memory() {
         let refusals = Refusals::default();
         for n in 0..MAX_SOURCES as u32 + 16 {
-            refusals.door(Source::User(n)).unwrap().delay();
+            refusals.door(Source::User(n)).delay();
         }
         assert!(refusals.0.lock().len() <= MAX_SOURCES);
     }

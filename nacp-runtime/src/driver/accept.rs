@@ -13,7 +13,7 @@ use nacp_transport_tcp::deadline::timeout;
 
 use super::Driver;
 use crate::connections::peer::Identity;
-use crate::policy::Applicant;
+use crate::policy::{Applicant, admission::Admission};
 
 /// The timeout of a policy decision (specification, section 10).
 const POLICY_LIMIT: Duration = Duration::from_secs(10);
@@ -70,7 +70,7 @@ fn refused_by_listener(driver: &Driver, from: SocketAddr, why: &TransportError) 
     #[cfg(feature = "metrics")]
     driver.count_failed_handshake();
     let door = driver.refusals.door(Source::address(from.ip()));
-    if door.is_some_and(|door| door.is_news(&why.to_string())) {
+    if door.is_news(&why.to_string()) {
         tracing::warn!(target: REFUSED, %from, %why, "refused");
     }
 }
@@ -88,48 +88,57 @@ pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Optio
         let id = authorize.id;
         let applicant = Applicant::new(authorize, identity);
         // The CA may have been replaced since the TLS handshake.
-        let verdict = if validity.holds() {
+        let Admission { decision, terms } = if validity.holds() {
             judge(&driver, &applicant).await
         } else {
-            Verdict::Refuse
+            Admission::refuse()
         };
-        driver.drive(|state, now| state.node().handle_authorized(now, id, verdict));
+        driver.drive(|state, now| match driver.options.admission_policy {
+            Some(_) => state.node().handle_admitted(now, id, decision, terms),
+            None => state.node().handle_authorized(now, id, decision),
+        });
     });
 }
 
 /// Asks the policy, and delays a refusal where a credential could be guessed.
-async fn judge(driver: &Driver, applicant: &Applicant) -> Verdict {
+async fn judge(driver: &Driver, applicant: &Applicant) -> Admission {
     let source = source_of(applicant.remote.as_deref(), &applicant.proof);
     // Apps behind a gateway show no credential that could be guessed, and share its address.
     if source == Source::Unknown || applicant.gateway.is_some() {
         return decide(driver, applicant).await;
     }
-    let Some(door) = driver.refusals.door(source) else {
-        return Verdict::Later;
+    let door = driver.refusals.door(source);
+    let Some(entry) = door.enter(door.claim(applicant)).await else {
+        return Verdict::Later.into();
     };
-    door.enter().await;
-    let verdict = decide(driver, applicant).await;
-    if verdict == Verdict::Refuse {
+    let admission = decide(driver, applicant).await;
+    if admission.decision == Verdict::Refuse {
         if door.is_news(applicant.app.as_str()) {
             let from = applicant.remote.as_deref().map(tracing::field::display);
             let (app, user) = (&applicant.app, applicant.proof.user);
             tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
         }
-        door.refuse().await;
+        entry.refuse().await;
+    } else if admission.decision != Verdict::Later {
+        entry.admit();
     }
-    verdict
+    admission
 }
 
-pub(super) async fn decide(driver: &Driver, applicant: &Applicant) -> Verdict {
-    let Some(policy) = &driver.options.policy else {
-        return Verdict::Admit;
+pub(super) async fn decide(driver: &Driver, applicant: &Applicant) -> Admission {
+    let deciding = async {
+        match (&driver.options.admission_policy, &driver.options.policy) {
+            (Some(policy), _) => policy.decide(applicant).await,
+            (None, Some(policy)) => policy.decide(applicant).await.into(),
+            (None, None) => Admission::admit(),
+        }
     };
-    let deciding = AssertUnwindSafe(policy.decide(applicant)).catch_unwind();
+    let deciding = AssertUnwindSafe(deciding).catch_unwind();
     let failure = match timeout(POLICY_LIMIT, deciding).await {
-        Ok(Ok(decision)) => return decision,
+        Ok(Ok(admission)) => return admission,
         Ok(Err(_)) => "the register policy panicked",
         Err(_) => "the register policy timed out",
     };
     tracing::error!(app = %applicant.app, "{failure}");
-    Verdict::Later
+    Verdict::Later.into()
 }

@@ -73,7 +73,11 @@ impl State {
             }
             Event::Request(request) => {
                 let handler = self.handlers.of_request(&request);
+                let value = self.endpoint.node().policy_value(&request.running);
                 let request = self.serving.add_request(now, request);
+                if let Some(value) = value {
+                    request.0.attach(value);
+                }
                 self.start_order.push(handler, request, &mut out.queues);
             }
             Event::Notified {
@@ -141,6 +145,7 @@ impl State {
                 observers.notices.end();
                 observers.watches.end(wakes);
                 wakes.wake(pending.senders.wakers());
+                driver.announce_drain();
                 driver.ended.cancel();
                 driver.tasks.close();
                 self.stop_all_dialling(now());

@@ -3,6 +3,7 @@
 use std::hint::cold_path;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use crate::budget::{cooperate, cooperate_on_error};
 use crate::clock::{now, sleep_until};
 use crate::executor::scheduler::requeue;
 use crate::pending::waiters::delivered;
+use crate::policy::admission::Attached;
 use crate::run::{Owner, Run, TimeSlice};
 
 /// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
@@ -56,14 +58,19 @@ impl Invocation {
         self.run.headers()
     }
 
-    /// Returns a clone of the value of this type that middleware has [attached](crate::Incoming::insert).
+    /// Returns a clone of the value of this type that middleware has [attached](crate::Incoming::insert), or else the
+    /// [policy](crate::Admission::value).
     pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
         let input = self.run.input.lock();
-        let extensions = &input.middleware.as_ref()?.extensions;
-        let value = Arc::clone(extensions.iter().rfind(|it| it.is::<T>())?);
+        let state = input.middleware.as_ref()?;
+        let inserted = state.extensions.iter().rfind(|it| it.is::<T>()).cloned();
+        let admitted = state.policy_value.clone();
         // `clone` is user code.
         drop(input);
-        value.downcast_ref().cloned()
+        match inserted {
+            Some(value) => value.downcast_ref().cloned(),
+            None => admitted?.get::<Attached<T>>()?.value.clone(),
+        }
     }
 
     /// Returns an argument that is one large byte string, without a copy and no longer charged to the caller.
@@ -138,6 +145,17 @@ impl Invocation {
         let timer = sleep_until(self.deadline());
         self.driver.scheduler.until(timer, pin!(unwanted)).await;
         cooperate().await;
+    }
+
+    /// Waits until the app has begun to drain, finish its jobs or terminate. Cancel safe.
+    pub async fn draining(&self) {
+        loop {
+            let changed = self.driver.calls_changed.notified();
+            if self.driver.is_draining.load(Ordering::SeqCst) {
+                return cooperate().await;
+            }
+            changed.await;
+        }
     }
 
     /// Responds before the handler returns. Once polled, the response is on its way.

@@ -88,7 +88,7 @@ impl Incoming {
             .push(Arc::new(value));
     }
 
-    /// Returns a clone of the [attached](Self::insert) value of this type.
+    /// Returns a clone of the [attached](Self::insert) value of this type, or else the [policy's](crate::Admission::value).
     pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
         self.invocation.extension()
     }

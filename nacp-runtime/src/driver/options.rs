@@ -9,7 +9,7 @@ use nacp_net::{Listener, Transport};
 use nacp_proto::Payload;
 use nacp_store::JobStorage;
 
-use crate::{Fabric, Hub, Middleware, Reconnect, RegisterPolicy, Supplier};
+use crate::{AdmissionPolicy, Fabric, Hub, Middleware, Reconnect, RegisterPolicy, Supplier};
 
 /// The dependencies and settings of a [`Driver`](crate::Driver).
 #[non_exhaustive]
@@ -18,6 +18,8 @@ pub struct Options {
     pub transport: Arc<dyn Transport>,
     /// Decides on registrations, if the node is configured to ask.
     pub policy: Option<Arc<dyn RegisterPolicy>>,
+    /// Decides in place of `policy`.
+    pub admission_policy: Option<AdmissionPolicy>,
     /// Connects a gateway to other gateways.
     pub fabric: Option<Arc<dyn Fabric>>,
     /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`](crate::Driver::restore).
@@ -49,6 +51,7 @@ impl Options {
         Self {
             transport,
             policy: None,
+            admission_policy: None,
             fabric: None,
             storage: None,
             hub: None,

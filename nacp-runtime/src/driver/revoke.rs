@@ -11,7 +11,7 @@ use super::connection::disconnected;
 use super::{Driver, Flush};
 use crate::budget::cooperate;
 use crate::connections::peer::{Command, PeerIo};
-use crate::policy::Applicant;
+use crate::policy::{Applicant, admission::Admission};
 use crate::wakes::Wakes;
 
 /// Policy decisions that run concurrently.
@@ -53,17 +53,18 @@ async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Opti
         authorize.info.decl = info.decl.clone();
     }
     let applicant = Applicant::new(authorize, identity);
-    if validity.holds()
-        && !matches!(
-            decide(&driver, &applicant).await,
-            Verdict::Refuse | Verdict::Later
-        )
-    {
+    let Admission { decision, terms } = if validity.holds() {
+        decide(&driver, &applicant).await
+    } else {
+        Admission::refuse()
+    };
+    if matches!(decision, Verdict::Refuse | Verdict::Later) {
+        io.sender.close(Close::Abort);
+        disconnected(&driver, peer, None);
+        io.command(Command::Close);
+    } else if driver.drive(|state, now| state.node().revise_terms(now, peer, terms)) {
         return None;
     }
     tracing::warn!(app = %applicant.app, from = applicant.remote, "disconnected an app that is no longer admitted");
-    io.sender.close(Close::Abort);
-    disconnected(&driver, peer, None);
-    io.command(Command::Close);
     Some(applicant.app)
 }

@@ -35,12 +35,14 @@ impl Driver {
     /// Starts no more jobs, and waits at most `limit` for the running ones without interrupting them.
     pub async fn finish_jobs(self: &Arc<Self>, limit: Duration) {
         self.drive(|state, now| state.endpoint.stop_accepting(now));
+        self.announce_drain();
         self.within(limit, self.idle()).await;
     }
 
     /// Starts no more jobs, interrupts the stored ones, and waits at most `limit` for all jobs.
     pub async fn drain(self: &Arc<Self>, limit: Duration) {
         self.drive(|state, now| state.endpoint.drain(now));
+        self.announce_drain();
         self.within(limit, self.idle()).await;
     }
 
@@ -53,6 +55,7 @@ impl Driver {
             state.serving.drain();
             state.endpoint.drain(now);
         });
+        self.announce_drain();
         let drained = async {
             // Until the jobs have ended, they may need this app's abilities.
             self.idle().await;
@@ -78,6 +81,7 @@ impl Driver {
             state.endpoint.set_wall_clock(now, wall_clock());
             state.endpoint.terminate(now, Some(token));
         });
+        self.announce_drain();
         ending.settled().await;
         self.tasks.wait().await;
         let is_idle = self.within(HANDLER_TIMEOUT, self.idle()).await;

@@ -233,6 +233,12 @@ impl Worker {
             let account = io.node.account_of(&request.from);
             job.charge = account.map(|account| account.charge(job.argument.len() as u64));
         }
+        // Now, because another principal may hold the caller's id when the job starts. A hub acts for other apps.
+        if let Some(value) = io.node.policy_value(&request.running)
+            && job.attempt().is_none()
+        {
+            job.detail().policy_value = Some(value.clone());
+        }
         let is_joined = job.key.as_ref().map(|_| false);
         let may_control = job.allows(io, &request.from, JobAction::Control, true);
         let id = self.jobs.insert(io, job);

@@ -19,6 +19,8 @@ pub(super) struct PoisonDetector {
     /// Whether a record was acknowledged on the present connection.
     has_ack: bool,
     is_isolating: bool,
+    /// Whether the present connection ends because its admission has expired.
+    is_excused: bool,
     suspect: Option<Suspect>,
 }
 
@@ -36,6 +38,14 @@ impl PoisonDetector {
     /// Returns whether records are sent one at a time.
     pub(super) const fn is_isolating(&self) -> bool {
         self.is_isolating
+    }
+
+    pub(super) const fn excuse(&mut self) {
+        self.is_excused = true;
+    }
+
+    pub(super) fn take_excuse(&mut self) -> bool {
+        std::mem::take(&mut self.is_excused)
     }
 
     /// Clears the suspicion.

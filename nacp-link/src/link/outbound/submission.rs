@@ -187,13 +187,17 @@ impl Outbound {
             self.outbox.in_flight().count,
             self.outbox.ack_pending().count,
         );
-        if counts == (0, 0) {
+        if self.poison.take_excuse() || counts == (0, 0) {
             self.poison.ended_idle();
             return false;
         }
         let first = self.outbox.iter().next().map(|(place, _)| place);
         self.poison.ended_busy(first.filter(|_| counts == (0, 1)));
         true
+    }
+
+    pub(crate) const fn excuse_disconnect(&mut self) {
+        self.poison.excuse();
     }
 
     /// Returns the suspect if this evidence makes it a poison message.

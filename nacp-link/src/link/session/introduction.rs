@@ -110,6 +110,11 @@ impl Introduction {
         self.is_unanswered = false;
     }
 
+    /// Leaves the retry to the backoff, although a response has arrived.
+    pub(crate) const fn disregard_response(&mut self) {
+        self.is_unanswered = true;
+    }
+
     /// Returns the gateway of the latest one, until one is answered.
     pub(crate) fn unanswered_by(&self) -> Option<LinkKey> {
         let latest = self.sent.back().filter(|_| self.is_unanswered);

@@ -127,16 +127,32 @@ impl Node {
 
     /// Asks the policy about an app behind a gateway.
     pub(crate) fn authorize_introduction(&mut self, introduced: Introduced) {
-        let Some(gateway) = self.links.get(introduced.gateway) else {
+        let Introduced {
+            gateway,
+            peer,
+            native,
+            ..
+        } = introduced;
+        let (app, has_terms) = (introduced.app.clone(), self.admitted.is_some());
+        if let Some(id) = self.admission.hold_introduction(introduced, has_terms) {
+            self.ask_about_relayed(id, (gateway, peer), app, native);
+        }
+    }
+
+    pub(super) fn ask_about_relayed(
+        &mut self,
+        id: AuthorizeId,
+        (gateway, peer): (LinkKey, PeerId),
+        app: AppId,
+        native: Native,
+    ) {
+        let Some(gateway) = self.links.get(gateway) else {
+            self.admission.take(id);
             return;
         };
         let info = PeerInfo {
-            native: Some(introduced.native),
+            native: Some(native),
             ..PeerInfo::default()
-        };
-        let (app, peer) = (introduced.app.clone(), introduced.peer);
-        let Some(id) = self.admission.hold_introduction(introduced) else {
-            return;
         };
         let authorize = Authorize {
             id,
@@ -150,15 +166,27 @@ impl Node {
     }
 
     /// Applies the policy's verdict. Does nothing if the peer has disconnected.
-    #[expect(deprecated, reason = "implements `AdmitAnew`")]
     pub fn handle_authorized(&mut self, now: Instant, id: AuthorizeId, verdict: Verdict) {
+        self.apply_verdict(now, id, verdict, Terms::default());
+    }
+
+    #[expect(deprecated, reason = "implements `AdmitAnew`")]
+    pub(super) fn apply_verdict(
+        &mut self,
+        now: Instant,
+        id: AuthorizeId,
+        verdict: Verdict,
+        terms: Terms,
+    ) {
         self.out.set_now(now);
+        let is_deferred = verdict == Verdict::Later || terms.has_expired(self.out.now());
         match self.admission.take(id) {
             None => {}
             Some(Pending::Register(peer)) => {
                 let known = self.peers.get_mut(peer);
                 if let Some(applicant) = known.and_then(|peer| peer.applicant_mut()) {
                     applicant.asked = None;
+                    applicant.terms = terms;
                     applicant.is_our_gateway = verdict == Verdict::AdmitAsGateway;
                     applicant.starts_fresh = verdict == Verdict::AdmitAnew;
                 }
@@ -170,14 +198,18 @@ impl Node {
                     }
                 }
             }
-            Some(Pending::Introduction(introduced)) => match verdict {
-                Verdict::Refuse => self.refuse_introduction(&introduced),
-                // The app retries.
-                Verdict::Later => {}
-                Verdict::Admit | Verdict::AdmitAsGateway | Verdict::AdmitAnew => {
-                    self.accept_introduction(introduced)
+            Some(Pending::Introduction(introduced)) if verdict == Verdict::Refuse => {
+                self.introducer_refused(introduced)
+            }
+            Some(Pending::Responder(key, via)) if verdict == Verdict::Refuse => {
+                if !self.has_terms(key) {
+                    self.responder_admitted(key, via, &Terms::default());
                 }
-            },
+            }
+            // The introduction is retried.
+            Some(Pending::Introduction(_) | Pending::Responder(..)) if is_deferred => {}
+            Some(Pending::Introduction(introduced)) => self.accept_introduction(introduced, terms),
+            Some(Pending::Responder(key, via)) => self.responder_admitted(key, via, &terms),
         }
         self.update_touched();
     }
@@ -196,6 +228,10 @@ impl Node {
         let Some(applicant) = self.peers.get(peer).and_then(|peer| peer.applicant()) else {
             return;
         };
+        if applicant.terms.has_expired(self.out.now()) {
+            // Unlike `unauthorized` this lets the app retry, and unlike a close it keeps its backoff growing.
+            return self.refuse_applicant(peer, Reason::LimitReached);
+        }
         let app = applicant.app.clone();
         let native = applicant.register.info.native;
         if let Some(key) = self.links.direct(&app) {
@@ -231,6 +267,8 @@ impl Node {
         }
         if let Some(known) = self.peers.get_mut(peer) {
             known.acknowledge_applicant(&mut self.out);
+            let expiry = known.applicant().and_then(|it| it.terms.expiry);
+            known.set_limit(expiry, &mut self.out);
         }
         self.out.register_warning(app, Reason::TakeoverProbe);
         true
@@ -251,6 +289,9 @@ impl Node {
     fn accept(&mut self, peer: PeerId, app: &AppId) {
         self.finish_leaving(app);
         self.drop_denied_link(peer, app);
+        let applicant = self.peers.get(peer).and_then(|peer| peer.applicant());
+        let terms = applicant.map(|it| it.terms.clone()).unwrap_or_default();
+        self.drop_if_other_principal(app, &terms);
         let Some(key) = self.open_link(app, true) else {
             return self.refuse_applicant(peer, Reason::LimitReached);
         };
@@ -269,7 +310,7 @@ impl Node {
             ..
         } = *applicant;
         let native = register.info.native;
-        self.bind(peer, key, register.info, false);
+        self.bind(peer, key, register.info, terms, false);
         if is_our_gateway {
             self.add_gateway(key);
         } else if !self.gateways.is_chosen(app) {

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 use slotmap::SlotMap;
 
+use super::Via;
+use crate::ids::LinkKey;
 use crate::node::routing::Introduced;
 use crate::{AuthorizeId, PeerId};
 
@@ -22,6 +24,8 @@ pub(crate) struct Admission {
 pub(crate) enum Pending {
     Register(PeerId),
     Introduction(Introduced),
+    /// The process that has answered the introduction of this link.
+    Responder(LinkKey, Via),
 }
 
 impl Admission {
@@ -42,10 +46,16 @@ impl Admission {
     }
 
     /// Returns an id if the policy must be asked. An app has one pending decision, which applies to its newest introduction.
-    pub(super) fn hold_introduction(&mut self, new: Introduced) -> Option<AuthorizeId> {
+    /// With `has_terms` it has one for each process and gateway, since those may differ in their principal.
+    pub(super) fn hold_introduction(
+        &mut self,
+        new: Introduced,
+        has_terms: bool,
+    ) -> Option<AuthorizeId> {
         for pending in self.pending.values_mut() {
             if let Pending::Introduction(held) = pending
                 && held.app == new.app
+                && (!has_terms || held.via() == new.via())
             {
                 if !new.stamp.is_before(&held.stamp) {
                     *held = new;
@@ -54,6 +64,13 @@ impl Admission {
             }
         }
         (self.pending.len() < MAX_PENDING).then(|| self.pending.insert(Pending::Introduction(new)))
+    }
+
+    /// Returns an id if the policy must be asked. A link has one such decision pending.
+    pub(super) fn hold_responder(&mut self, key: LinkKey, via: Via) -> Option<AuthorizeId> {
+        let is_held = |it: &Pending| matches!(it, Pending::Responder(held, _) if *held == key);
+        let may_ask = self.pending.len() < MAX_PENDING && !self.pending.values().any(is_held);
+        may_ask.then(|| self.pending.insert(Pending::Responder(key, via)))
     }
 
     pub(crate) fn take(&mut self, id: AuthorizeId) -> Option<Pending> {

@@ -162,7 +162,10 @@ impl Node {
         if info.is_gateway && self.config.is_gateway {
             return self.fail_dial(id, Reason::DualGateway.into());
         }
-        if self.finish_leaving(app) || self.drop_if_displaced(app, info.native) {
+        if self.finish_leaving(app)
+            || self.drop_if_displaced(app, info.native)
+            || self.drop_if_other_principal(app, &Terms::default())
+        {
             // Our register announced the dropped link, so the attempt redials.
             return;
         }
@@ -172,7 +175,7 @@ impl Node {
         match self.open_link(app, true) {
             Some(key) => {
                 self.warn_if_evicted(app, payload);
-                self.bind(peer, key, info, true);
+                self.bind(peer, key, info, Terms::default(), true);
                 if let Some(link) = self.links.get_mut(key) {
                     link.session_mut().read_legacy(payload);
                 }

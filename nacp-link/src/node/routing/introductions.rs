@@ -85,8 +85,9 @@ impl Node {
         if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
-        } else if link.session().introduction().unanswered_by().is_some() {
-            self.accept_introduction(introduced);
+        } else if link.session().introduction().unanswered_by().is_some() && self.admitted.is_none()
+        {
+            self.accept_introduction(introduced, Terms::default());
         } else {
             self.admit_introduced(introduced);
         }
@@ -94,14 +95,14 @@ impl Node {
 
     fn admit_introduced(&mut self, introduced: Introduced) {
         match self.config.admittance {
-            Admittance::All => self.accept_introduction(introduced),
+            Admittance::All => self.accept_introduction(introduced, Terms::default()),
             Admittance::Ask => self.authorize_introduction(introduced),
         }
     }
 
     /// Accepts an admitted app's introduction. Since it may be stale, it brings the link online
     /// only if its `link` id is known; otherwise the response to our own introduction does.
-    pub(crate) fn accept_introduction(&mut self, introduced: Introduced) {
+    pub(crate) fn accept_introduction(&mut self, introduced: Introduced, terms: Terms) {
         let Introduced {
             app,
             gateway,
@@ -120,11 +121,18 @@ impl Node {
             return;
         }
         let ours = link.session().introduction().unanswered_by();
+        let (is_known, state) = (link.session().matches(native), link.state());
+        let keeps_link = self.offer_terms(key, introduced.via(), &terms);
+        if !keeps_link && state != LinkState::Online {
+            self.drop_link(key, Cause::PrincipalChanged);
+            return self.accept_introduction(introduced, terms);
+        }
         if ours.is_some_and(|by| by != *gateway) && self.config.app_id < *app {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
         }
-        if link.session().matches(native) {
+        if is_known && keeps_link {
+            self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
         } else {
             self.take_offline(key, Cause::Reintroduced);
@@ -135,7 +143,8 @@ impl Node {
                 self.send_introduction(key, Some(*gateway));
             }
         }
-        if let Some(link) = self.links.get(key) {
+        // Another principal must not start a session with the link that its response will end.
+        if keeps_link && let Some(link) = self.links.get(key) {
             let payload = self.own_info(Some(link.session().id())).to_introduction();
             let since = link.outbound().oldest_time(&self.out);
             let extended = since.and_then(|since| extend(&payload, &Since { since }));
@@ -208,6 +217,9 @@ impl Node {
         let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
             return;
         };
+        if !self.admit_responder(&app, gateway, info.native) {
+            return;
+        }
         if self.drop_if_displaced(&app, info.native) {
             if let Ok(key) = self.find_or_open_link(&app) {
                 self.send_introduction(key, Some(gateway));
@@ -260,6 +272,13 @@ impl Node {
 }
 
 impl Introduced {
+    pub(crate) const fn via(&self) -> Via {
+        Via {
+            gateway: self.gateway,
+            instance: self.native.instance,
+        }
+    }
+
     /// Parses a native app's introduction.
     pub(crate) fn read(gateway: LinkKey, peer: PeerId, decoded: &Decoded) -> Option<Self> {
         let Decoded::Message(message) = decoded else {

@@ -1,0 +1,49 @@
+//! A policy whose admissions have principals and expire (specification, section 10.1).
+
+use std::time::Duration;
+
+use nacp_link::{Authorize, PeerId, PolicyValue, Requested, Terms};
+use nacp_test_support::link::ms;
+
+use super::plan::{Host, name};
+use super::run::Run;
+
+impl Run {
+    /// Until the faults end, a credential is short-lived. Some have already expired.
+    pub(super) fn lifetime(&self) -> Option<Duration> {
+        let at = self.world.at();
+        let lifetime = ms([0, 300, 2_000, 9_000, 30_000][(at.as_millis() % 5) as usize]);
+        (at + lifetime < self.plan.healed()).then_some(lifetime)
+    }
+
+    /// The principal changes with each restart, and with time. The value repeats it.
+    pub(super) fn terms(&self, asked: &Authorize) -> Terms {
+        let era = self.world.at().min(self.plan.healed()).as_secs() / 70;
+        let process = self.host_of(&asked.app).map_or(0, |host| self.boots[host]);
+        let user = (process + era) % 3;
+        let mut terms = Terms::default();
+        terms.principal = (user > 0).then(|| user.to_string().into());
+        terms.value = Some(PolicyValue::new(user));
+        terms.expiry = self.lifetime().map(|lifetime| self.world.now() + lifetime);
+        terms
+    }
+
+    pub(super) fn check_principal(&mut self, host: Host, request: &Requested) {
+        let value = self.world.sites[host].node.policy_value(&request.running);
+        let Some(&user) = value.and_then(PolicyValue::get::<u64>) else {
+            return;
+        };
+        let link = (self.lives[host], request.from.clone());
+        if *self.principals.entry(link).or_insert(user) != user {
+            self.checks
+                .fail("a link serves two principals", &format!("{request:?}"));
+        }
+    }
+
+    pub(super) fn check_closed(&mut self, host: Host, peer: PeerId) {
+        if self.world.sites[host].node.account(peer).is_some() {
+            self.checks
+                .fail("a connection outlasts its admission", name(host));
+        }
+    }
+}

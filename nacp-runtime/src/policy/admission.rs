@@ -1,0 +1,120 @@
+//! A policy's decision with a principal, an expiry and a value.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::BoxFuture;
+use nacp_link::{PolicyValue, Terms, Verdict as Decision};
+use tokio::runtime::Handle;
+
+use super::Applicant;
+use crate::clock::{now, wall_clock_at};
+
+/// A [`Decision`] with an optional principal, expiry and value. They are ignored unless it admits the app.
+#[doc(alias("session", "claims"))]
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Admission {
+    pub(crate) decision: Decision,
+    pub(crate) terms: Terms,
+}
+
+impl Admission {
+    /// Admits the app. Use `From` for any other [`Decision`].
+    pub fn admit() -> Self {
+        Decision::Admit.into()
+    }
+
+    /// Refuses the app.
+    pub fn refuse() -> Self {
+        Decision::Refuse.into()
+    }
+
+    /// Names the user or account that the app acts for. It must not be a secret.
+    ///
+    /// If the app returns as another principal, or gains or loses one, its link is dropped first, with its backlog and running
+    /// requests. A connection that this node dials has no principal. Permissions and keyed jobs still go by app id, so a
+    /// policy that relies on them must also check that the id belongs to the user.
+    pub fn principal(mut self, principal: impl AsRef<str>) -> Self {
+        self.terms.principal = Some(principal.as_ref().into());
+        self
+    }
+
+    /// Closes the app's connection after this time, counted from now, so that it reconnects with a fresh credential.
+    ///
+    /// Calls, jobs and streams continue if it is admitted again within the grace period. As on any reconnect, events in transit
+    /// can be lost. If the time has passed before the app is online, it is asked to retry later. An app behind a gateway is
+    /// never disconnected.
+    pub fn expires_in(mut self, lifetime: Duration) -> Self {
+        self.terms.expiry = now().checked_add(lifetime);
+        self
+    }
+
+    /// As [`expires_in`](Self::expires_in), for a date. Later changes of the system clock have no effect.
+    pub fn expires_at(self, expiry: SystemTime) -> Self {
+        let expiry = expiry.duration_since(UNIX_EPOCH).unwrap_or_default();
+        self.expires_in(expiry.saturating_sub(wall_clock_at(now())))
+    }
+
+    /// Sets the one value that middleware and handlers get from `extension`, unless middleware attaches another of its type.
+    ///
+    /// A request keeps the value that its caller had on its arrival, and a keyed job that of the caller that started it. The value
+    /// is not stored or sent, so a job that was restored from a store or assigned by a hub has none.
+    pub fn value<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
+        self.terms.value = Some(PolicyValue::new(Attached {
+            value: Some(value),
+            runtime: Handle::try_current().ok(),
+            release: |runtime, value| drop(runtime.spawn(async move { drop(value) })),
+        }));
+        self
+    }
+}
+
+impl From<Decision> for Admission {
+    fn from(decision: Decision) -> Self {
+        let terms = Terms::default();
+        Self { decision, terms }
+    }
+}
+
+/// Drops a value in a task. The node releases it under the driver's lock, which its destructor may need.
+pub(crate) struct Attached<T> {
+    pub(crate) value: Option<T>,
+    runtime: Option<Handle>,
+    /// A pointer, because readers of the value do not require `T: Send`.
+    release: fn(&Handle, T),
+}
+
+impl<T> Drop for Attached<T> {
+    fn drop(&mut self) {
+        let runtime = self.runtime.take().or_else(|| Handle::try_current().ok());
+        if let Some((runtime, value)) = runtime.zip(self.value.take()) {
+            (self.release)(&runtime, value);
+        }
+    }
+}
+
+/// A policy that returns an [`Admission`].
+#[derive(Clone)]
+pub struct AdmissionPolicy(Arc<dyn Fn(Applicant) -> BoxFuture<'static, Admission> + Send + Sync>);
+
+impl AdmissionPolicy {
+    /// Erases the type of an async function.
+    pub fn new<Fut>(policy: impl Fn(Applicant) -> Fut + Send + Sync + 'static) -> Self
+    where
+        Fut: Future<Output = Admission> + Send + 'static,
+    {
+        Self(Arc::new(move |applicant| Box::pin(policy(applicant))))
+    }
+
+    pub(crate) fn decide(&self, applicant: &Applicant) -> BoxFuture<'static, Admission> {
+        self.0(applicant.clone())
+    }
+}
+
+impl fmt::Debug for AdmissionPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdmissionPolicy").finish_non_exhaustive()
+    }
+}

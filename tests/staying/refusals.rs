@@ -1,0 +1,132 @@
+//! Secrets that change, and refused clients that share an address with valid ones.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use nacp::transport::Options;
+use nacp::{
+    AppId, Applicant, Channel, Decision, Listener, NApp, Payload, Secrets, Stages, Target,
+    Transport, TransportError,
+};
+use tokio::time::{Instant, sleep};
+
+/// Connects every client in memory, as if from one address.
+#[derive(Debug)]
+struct Nat(NApp);
+
+#[async_trait]
+impl Transport for Nat {
+    async fn dial(&self, _: &Target, _: &Stages) -> Result<Channel, TransportError> {
+        let (near, far) = tokio::io::duplex(16 << 10);
+        self.0
+            .accept(Channel::from_io(far, &Options::default()).remote("192.0.2.1:7000"));
+        Ok(Channel::from_io(near, &Options::default()).private())
+    }
+
+    async fn listen(&self, _: &str) -> Result<Box<dyn Listener>, TransportError> {
+        unreachable!("clients do not listen")
+    }
+}
+
+fn id(name: &str) -> AppId {
+    AppId::new(name).unwrap()
+}
+
+async fn join(server: &NApp, name: &str, secret: &str) -> Option<NApp> {
+    let client = NApp::builder(name)
+        .transport(Nat(server.clone()))
+        .start()
+        .await
+        .unwrap();
+    client
+        .connect("server@nat")
+        .auth(Payload::new(secret).unwrap())
+        .await
+        .ok()?;
+    Some(client)
+}
+
+/// Retries each second, with the name and secret of each round.
+fn insist(server: &NApp, claim: impl Fn(u32) -> (String, String) + Send + 'static) {
+    let server = server.clone();
+    tokio::spawn(async move {
+        for round in 0..u32::MAX {
+            let (name, secret) = claim(round);
+            assert!(join(&server, &name, &secret).await.is_none());
+            sleep(Duration::from_secs(1)).await;
+        }
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn secrets_rotate_with_an_overlap() {
+    let secrets = Secrets::new([(id("agent/*"), "old")]);
+    let server = NApp::builder("server")
+        .policy(secrets.clone())
+        .start()
+        .await
+        .unwrap();
+    assert!(join(&server, "agent/2", "new").await.is_none());
+    secrets.set(id("agent/*"), ["old", "new"]);
+    let _old = join(&server, "agent/1", "old").await.unwrap();
+    let _new = join(&server, "agent/2", "new").await.unwrap();
+    assert!(server.revise_policy().await.is_empty());
+    secrets.set(id("agent/*"), ["new"]);
+    assert_eq!(server.revise_policy().await, [id("agent/1")]);
+    secrets.set(id("agent/3"), [""; 0]);
+    assert!(join(&server, "agent/3", "new").await.is_none());
+    assert!(secrets.remove(&id("agent/3")));
+    assert!(join(&server, "agent/3", "new").await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hundred_revoked_clients_do_not_delay_a_valid_one_at_their_address() {
+    // A revoked client may fetch a new token for each attempt.
+    for step in [0, 1] {
+        let secrets = Secrets::new([(id("agent/*"), "valid")]);
+        let server = NApp::builder("server")
+            .policy(secrets)
+            .start()
+            .await
+            .unwrap();
+        for n in 0..100 {
+            insist(&server, move |round| {
+                (format!("agent/{n}"), format!("revoked {}", round * step))
+            });
+        }
+        for n in 0..20 {
+            sleep(Duration::from_millis(700)).await;
+            let start = Instant::now();
+            join(&server, &format!("agent/valid{n}"), "valid")
+                .await
+                .unwrap();
+            assert_eq!(start.elapsed(), Duration::ZERO);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn guesses_stay_at_eight_in_five_seconds_whatever_their_app_ids() {
+    let checked = Arc::new(AtomicU32::new(0));
+    let count = Arc::clone(&checked);
+    let policy = move |_: &Applicant| {
+        count.fetch_add(1, SeqCst);
+        Decision::Refuse
+    };
+    let server = NApp::builder("server")
+        .policy(policy)
+        .start()
+        .await
+        .unwrap();
+    for n in 0..40 {
+        insist(&server, move |round| {
+            (format!("agent/{n}-{round}"), format!("{n} {round}"))
+        });
+    }
+    sleep(Duration::from_secs(60)).await;
+    // The exempt ones, those that are checked and await their refusal, and 12 rounds. Unthrottled, there would be 400.
+    let checked = checked.load(SeqCst);
+    assert!((128..=128 + 64 + 12 * 8).contains(&checked), "{checked}");
+}

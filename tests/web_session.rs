@@ -1,0 +1,142 @@
+//! The session of `examples/web.rs`, and what is logged of credentials. The log is process-wide, so this has its own binary.
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+
+#[path = "../examples/web.rs"]
+#[expect(dead_code, reason = "the example's `main`")]
+mod web;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use nacp::auth::{Admission, Applicant};
+use nacp::middleware::Incoming;
+use nacp::{AbilityContext, ConnectError, HandlerError, JobContext, NApp, RequestHeaders};
+use tokio::net::TcpListener;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+async fn serve(app: NApp) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("greeter@ws://{}/nacp", listener.local_addr().unwrap());
+    tokio::spawn(
+        axum::serve(
+            listener,
+            web::router(app).into_make_service_with_connect_info::<SocketAddr>(),
+        )
+        .into_future(),
+    );
+    url
+}
+
+fn cookie(value: &str) -> RequestHeaders {
+    RequestHeaders::new()
+        .with("Cookie", format!("theme=dark; {value}"))
+        .unwrap()
+}
+
+async fn greet(url: &str, headers: RequestHeaders) -> Result<String, ConnectError> {
+    let page = NApp::builder("page").start().await.unwrap();
+    page.connect(url).http_headers(headers).await?;
+    let greeting = page.request("greeter", "greet", &()).await.unwrap();
+    page.terminate().await;
+    Ok(greeting)
+}
+
+#[tokio::test]
+async fn only_a_current_cookie_from_the_same_origin_authenticates() {
+    let sessions = web::Sessions::default();
+    let url = serve(web::greeter(sessions.clone()).start().await.unwrap()).await;
+    let log_in = |user, lifetime| cookie(&sessions.log_in(user, lifetime).unwrap());
+    assert_eq!(
+        greet(&url, log_in("ann", HOUR)).await.unwrap(),
+        "Hello, ann"
+    );
+    assert_eq!(
+        greet(&url, log_in("bob", HOUR)).await.unwrap(),
+        "Hello, bob"
+    );
+    for headers in [
+        RequestHeaders::new(),
+        cookie("session=0"),
+        log_in("ann", Duration::ZERO),
+    ] {
+        let error = greet(&url, headers).await.unwrap_err().to_string();
+        assert!(error.contains("unauthorized"), "{error}");
+    }
+    let foreign = log_in("ann", HOUR)
+        .with("Origin", "https://other.example")
+        .unwrap();
+    let error = format!("{:?}", greet(&url, foreign).await.unwrap_err());
+    assert!(error.contains("403"), "{error}");
+}
+
+#[tokio::test]
+async fn credentials_are_never_logged() {
+    const SECRET: &str = "sesame";
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let writer = std::sync::Mutex::new(log.reopen().unwrap());
+    tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::TRACE)
+        .with_ansi(false)
+        .with_writer(writer)
+        .init();
+    let server = NApp::builder("greeter")
+        .policy_with(async |applicant: Applicant| {
+            let admission = match applicant.app.as_str() {
+                "page" => Admission::admit().value(SECRET),
+                _ => Admission::refuse(),
+            };
+            tracing::info!(?applicant, ?admission);
+            admission
+        })
+        .wrap(async |request: Incoming| {
+            tracing::info!(?request);
+            request.proceed().await
+        })
+        .ability("call", async |ability: AbilityContext, (): ()| {
+            tracing::info!(?ability);
+            Ok::<_, HandlerError>(())
+        })
+        .job("work", async |job: JobContext, (): ()| {
+            tracing::info!(?job);
+            Ok::<_, HandlerError>(())
+        });
+    let server = server.start().await.unwrap();
+    let url = serve(server.clone()).await;
+    for name in ["stranger", "page"] {
+        let builder = NApp::builder(name).auth(SECRET);
+        tracing::info!(?builder);
+        let client = builder.start().await.unwrap();
+        let connect = client.connect(&*url).http_headers(cookie(SECRET));
+        tracing::info!(?connect);
+        if let Err(error) = connect.await {
+            tracing::info!(?error);
+            continue;
+        }
+        let call = client
+            .request::<()>("greeter", "call", &())
+            .header("authorization", SECRET);
+        let run = client
+            .run("greeter", "work", &())
+            .header("authorization", SECRET);
+        tracing::info!(?call, ?run, ?client, ?server);
+        call.await.unwrap();
+        run.await.unwrap().response::<()>().await.unwrap();
+        server.revise_policy().await;
+    }
+    let log = std::fs::read_to_string(log).unwrap();
+    for expected in [
+        "applicant=",
+        "ability=",
+        "job=",
+        "authorization",
+        "cookie",
+        "refused",
+    ] {
+        assert!(log.contains(expected), "{expected}");
+    }
+    let bytes = format!("{:?}", SECRET.as_bytes()).replace(['[', ']'], "");
+    for form in [SECRET, &hex::encode(SECRET), &bytes] {
+        assert_eq!(log.lines().find(|line| line.contains(form)), None);
+    }
+}
