@@ -58,6 +58,10 @@ pub(crate) struct WorkArgs {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) idle_exit: Option<Duration>,
 
+    /// Once connected, keep redialling after a refusal instead of exiting
+    #[arg(long, conflicts_with = "listen", hide_short_help = true)]
+    pub(crate) forever: bool,
+
     /// On a drain, let running programs finish for this long before stopping them
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
     pub(crate) finish_within: Option<Duration>,
@@ -100,6 +104,7 @@ pub(crate) async fn run(
         command: args.command,
         at_most: args.at_most,
         idle_exit: args.idle_exit,
+        forever: args.forever,
         finish_within: args.finish_within,
         kill_after: args.kill_after,
         stdout: args.stdout,

@@ -30,15 +30,26 @@ pub(super) async fn maintain(
     let refused = watch_refusals(session)?;
     loop {
         let app = connect(session, plan, deadline.take(), notes).await?;
+        let gateway = session.node.link(&app).and_then(|link| link.gateway);
         check_job_name(session, plan, &app, &options.name).await?;
         let own = session.node.app_id().as_str().to_owned();
         events.send(Event::Connected {
             own,
             app: app.as_str().to_owned(),
         });
+        if options.forever {
+            return stay_connected(session, gateway.as_ref().or(plan.target.app.as_ref())).await;
+        }
         until_abandoned(session, &app, &refused).await;
         sleep(RETRY_DELAY).await;
     }
+}
+
+/// Leaves all redials to the library, now that the first connection has shown whether the address is a gateway's.
+async fn stay_connected(session: &Session, peer: Option<&AppId>) -> Result<Infallible, Failure> {
+    let started = session.node.connect(session.expecting(peer)).forever();
+    started.map_err(|error| Failure::local("start", error.to_string()))?;
+    std::future::pending().await
 }
 
 /// Returns a notification of the refusals after which the library stops reconnecting.

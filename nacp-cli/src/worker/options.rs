@@ -17,6 +17,7 @@ pub(crate) struct Options {
     pub(crate) command: Vec<OsString>,
     pub(crate) at_most: NonZeroUsize,
     pub(crate) idle_exit: Option<Duration>,
+    pub(crate) forever: bool,
     pub(crate) finish_within: Option<Duration>,
     pub(crate) kill_after: Duration,
     pub(crate) stdout: StdoutMode,

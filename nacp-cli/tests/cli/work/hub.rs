@@ -174,3 +174,26 @@ fn a_revoked_worker_stops_its_command_and_exits() {
     assert_eq!(worker.exit_code(), 4);
     assert_eq!((&*farm.read("got"), state(&pid)), ("TERM", None));
 }
+
+#[test]
+fn with_forever_a_revoked_worker_stops_its_command_and_returns_once_it_is_admitted() {
+    let farm = Farm::new();
+    fs::write(farm.path("secret"), "sesame").unwrap();
+    let admin = "[hub.jobs.train]\n[apps.admin]\nsecret-file = 'secret'\n";
+    let both = format!("{admin}[apps.w]\nsecret-file = 'secret'\noffer = ['train']");
+    let (hub, target) = hub(&farm, &both);
+    let target = format!("{target} --auth-file secret");
+    let _worker = farm.worker(
+        &format!("{target} --as w --forever"),
+        "[ -e got ] && exec echo 7; trap 'echo TERM >got; exit 1' TERM; echo $$ >pid; gate never",
+    );
+    let call = format!("call train {{}} {target} --as admin");
+    farm.ok(&format!("{call} --job-key first --detach"));
+    farm.read("pid");
+    configure(&farm, admin);
+    hub.signal("HUP");
+    assert_eq!(farm.read("got"), "TERM");
+    configure(&farm, &both);
+    hub.signal("HUP");
+    assert_eq!(farm.ok(&format!("{call} --job-key second")), "7\n");
+}
