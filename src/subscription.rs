@@ -83,13 +83,14 @@ impl Subscription {
         to: AppId,
         pattern: &str,
     ) -> Result<Self, SubscribeError> {
-        let (stream, response) = driver.subscribe(to, pattern.into()).await?;
-        if response.undelivered() == Some(Undelivered::Unreachable) {
-            return Err(SubscribeError::Unreachable(
-                driver.why_unreachable(stream.source().0),
-            ));
+        let subscribed = driver.subscribe(to.clone(), pattern.into()).await;
+        let confirm = |(stream, response)| granted(response).map(|()| Self { stream });
+        match subscribed.map_err(SubscribeError::from).and_then(confirm) {
+            Err(SubscribeError::Undelivered(Undelivered::Unreachable)) => {
+                Err(SubscribeError::Unreachable(driver.why_unreachable(&to)))
+            }
+            result => result,
         }
-        granted(response).map(|()| Self { stream })
     }
 
     /// Returns the publishing app and the pattern.

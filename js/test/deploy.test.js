@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 
+import { isUnavailable } from "../src/base/error.js";
 import { start } from "./cli.js";
 import { collect, eventually, gateway, member } from "./network.js";
 import { reservedAddress } from "./port.js";
@@ -71,4 +72,9 @@ test("HTTP 401 is a refusal, and each dial has new headers", async (t) => {
   client.networkChanged();
   await eventually(() => seen.length === 2);
   assert.deepEqual([seen, warnings], [["Bearer 0", "Bearer 1"], ["Unexpected server response: 401"]]);
+});
+
+test("a job that its worker hands back after the start does not count as unstarted", () => {
+  const refusals = [{}, { hasStarted: true }, { error: "the worker is shutting down: killed" }];
+  assert.deepEqual(refusals.map((it) => isUnavailable("processor-rejected", { ...it, isUnavailable: true })), [true, false, false]);
 });

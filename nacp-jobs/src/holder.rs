@@ -52,8 +52,10 @@ impl Holder {
         }
     }
 
+    /// Returns whether a new request is followed. An app that has connected by other means is not expected behind a gateway.
     pub(crate) fn covers(&self, io: &Io, app: &AppId) -> bool {
-        self.holds.covers(app) && app != io.node.app_id() && !app.is_any()
+        let is_behind = || self.holds.covers(app) && io.node.here(app).is_none() && !app.is_any();
+        (self.holds.dials(app) || is_behind()) && app != io.node.app_id()
     }
 
     pub(crate) fn explain(&self, app: &AppId) -> Text {
@@ -103,6 +105,8 @@ impl Holder {
         let settlement = match entry.refusal.take() {
             _ if !io.is_online(&entry.to) => Settlement::Undelivered(Undelivered::Unreachable),
             Some(refusal) => *refusal,
+            // Only the link's backpressure holds it up, which has no limit.
+            None if entry.terms.limit == Limit::Grace => return entry.extend(io, token),
             None => Settlement::Undelivered(Undelivered::Timeout),
         };
         self.fail(io, token, settlement);

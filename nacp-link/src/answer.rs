@@ -114,18 +114,30 @@ impl Answer {
     }
 }
 
-/// Returns whether a response refuses its request because the app takes no work at the moment.
+/// How the CLI and Python, up to 0.2.4, hand back a job that a shutdown has interrupted. They do not set `hasStarted`.
+const HANDED_BACK: [&str; 3] = [
+    "the worker's machine or service is shutting down",
+    "the worker is shutting down: ",
+    "the worker's event loop is ending",
+];
+
+/// Returns whether a response refuses its request before the start, because the app takes no work at the moment.
 pub(crate) fn is_unavailable(response: &Response) -> bool {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Refusal {
         is_unavailable: bool,
+        #[serde(default)]
+        has_started: bool,
+        #[serde(default)]
+        error: String,
     }
     matches!(&response.outcome, Outcome::NotOk { why: Some(why) } if why == "processor-rejected")
-        && response
-            .payload
-            .decode()
-            .is_ok_and(|it: Refusal| it.is_unavailable)
+        && response.payload.decode().is_ok_and(|it: Refusal| {
+            it.is_unavailable
+                && !it.has_started
+                && !HANDED_BACK.iter().any(|text| it.error.starts_with(text))
+        })
 }
 
 /// What goes with a `whyNotOk` of ours.

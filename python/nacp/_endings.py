@@ -12,7 +12,7 @@ from ._context import About, Backend
 from ._errors import BadArgument, Interrupted, PermanentError
 from ._values import printable
 
-#: `ok` and the result, or one of `failed`, `bad-argument`, `permanent` and `unavailable` and the message.
+#: `ok` and the result, or one of `failed`, `bad-argument`, `permanent`, `unavailable` and `handed-back` and the message.
 Ending = tuple[str, Any]
 
 # In characters. A longer error might not fit into a response.

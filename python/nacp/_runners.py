@@ -122,7 +122,7 @@ class Tasks:
                 # Even without a wait, this lets the loop notice that every task is being cancelled.
                 with contextlib.suppress(asyncio.CancelledError):
                     await asyncio.sleep(_signals.doubt(ending, started))
-                ending = ("unavailable", ENDING) if self._loop.has_ended else _signals.excuse(ending)
+                ending = ("handed-back", ENDING) if self._loop.has_ended else _signals.excuse(ending)
             finish(call, ending)
 
 

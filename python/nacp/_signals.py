@@ -63,7 +63,7 @@ def doubt(ending: Ending, started: float) -> float:
 def excuse(ending: Ending) -> Ending:
     """Hands back a job whose failure a signal may have caused."""
     if ending[0] == "failed" and received and time.monotonic() - received[-1] < _AFTERMATH:
-        return "unavailable", f"the worker is shutting down: {ending[1]}"
+        return "handed-back", f"the worker is shutting down: {ending[1]}"
     return ending
 
 

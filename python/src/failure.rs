@@ -74,6 +74,7 @@ impl Failure {
                 reason.as_str(),
                 format!("{message}; it may have been handled"),
             ),
+            Undelivered::Unreachable => Self::new("Timeout", reason.as_str(), message),
             Undelivered::SelfAddressed => Self::new(
                 "NotFound",
                 "not-found",
@@ -136,6 +137,7 @@ impl From<SubscribeError> for Failure {
     fn from(error: SubscribeError) -> Self {
         match &error {
             SubscribeError::Undelivered(reason) => Self::undelivered(*reason, error),
+            SubscribeError::Unreachable(_) => Self::undelivered(Undelivered::Unreachable, error),
             SubscribeError::Rejected { why } => {
                 Self::new("Refused", why.as_deref().unwrap_or_default(), &error)
             }

@@ -263,17 +263,19 @@ impl Call {
         self.finish(Err(match kind {
             "bad-argument" => HandlerError::bad_argument(&message),
             "permanent" => HandlerError::permanent(message),
-            "unavailable" => unavailable(message),
+            "unavailable" => unavailable(message, false),
+            "handed-back" => unavailable(message, true),
             _ => HandlerError::failed(message),
         }))
     }
 }
 
 /// A refusal that concerns this worker, so that the job goes to another at no cost (specification, 15.3.11).
-fn unavailable(error: String) -> HandlerError {
+fn unavailable(error: String, has_started: bool) -> HandlerError {
     let refusal = Value::Map(vec![
         ("error".into(), error.into()),
         ("isUnavailable".into(), true.into()),
+        ("hasStarted".into(), has_started.into()),
     ]);
     Payload::new(&refusal).map_or_else(HandlerError::from, |payload| {
         HandlerError::custom("processor-rejected", payload)

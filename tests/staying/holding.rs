@@ -5,6 +5,7 @@ mod limits;
 
 use nacp::jobs::JobState;
 use nacp::{RequestError, Undelivered};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use fixture::{PATHS, Path, Site, drain, results, secs, spawn};
@@ -178,4 +179,45 @@ async fn a_drain_does_not_wait_for_a_deferred_ack() {
     let start = Instant::now();
     server.drain(secs(5)).await;
     assert_eq!(start.elapsed(), secs(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queued_keyed_job_moves_to_the_next_instance_also_without_its_handle() {
+    for is_drain in [true, false] {
+        let site = Site::new(Path::Named).await;
+        let server = site.serve().await;
+        let _running = spawn(site.client.slow_job(10)).await;
+        drop(
+            site.client
+                .slow_job(1)
+                .key("dropped")
+                .start()
+                .await
+                .unwrap(),
+        );
+        let queued = spawn(site.client.slow_job(2).key("kept")).await;
+        if is_drain {
+            server.drain(secs(60)).await;
+        }
+        server.terminate().await;
+        let _server = site.serve().await;
+        assert_eq!(results(vec![queued]).await, [Ok(2)]);
+        assert_eq!(site.starts(), [10, 1, 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_is_handed_back_after_its_start_is_not_sent_again() {
+    let site = Site::new(Path::Named).await;
+    let _server = site.serve().await;
+    for refusal in [
+        json!({"error": "stopped", "isUnavailable": true, "hasStarted": true}),
+        json!({"error": "the worker is shutting down: killed", "isUnavailable": true}),
+    ] {
+        let error = RequestError::from(site.client.hand_back(refusal).await.unwrap_err());
+        assert_eq!(
+            (error.why(), site.starts()),
+            (Some("processor-rejected"), vec![0])
+        );
+    }
 }

@@ -41,9 +41,13 @@ export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-reject
 /** The response to a request that follows this app's unregister. */
 export const LEAVING = Object.freeze({ ...DRAINING, payload: { error: "the app is disconnecting", isUnavailable: true } });
 
+/** How the CLI and Python, up to 0.2.4, hand back a job that a shutdown has interrupted. They do not set `hasStarted`. */
+const HANDED_BACK = /^the worker('s machine or service is shutting down| is shutting down: |'s event loop is ending)/;
+
 /** Returns whether a failure says that the request has not started, and may succeed later. */
 export function isUnavailable(reason, payload) {
-  return reason === "processor-rejected" && payload?.isUnavailable === true;
+  if (reason !== "processor-rejected" || payload?.isUnavailable !== true) return false;
+  return !payload.hasStarted && !(typeof payload.error === "string" && HANDED_BACK.test(payload.error));
 }
 
 /** The response to a request for a keyed job that its caller has abandoned. */

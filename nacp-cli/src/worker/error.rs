@@ -56,7 +56,9 @@ impl AttemptError {
         let refusal = if let Self::Argument(_) = self {
             // A hub does not retry this kind.
             json!({"error": error, "kind": "bad-argument"})
-        } else if let Self::Unavailable(_) | Self::Shutdown = self {
+        } else if let Self::Shutdown = self {
+            json!({"error": error, "isUnavailable": true, "hasStarted": true})
+        } else if let Self::Unavailable(_) = self {
             json!({"error": error, "isUnavailable": true})
         } else {
             return HandlerError::failed(error);

@@ -57,6 +57,7 @@ impl Caller {
             if let Some((request, _)) = call.request.take() {
                 call.void(&request);
             }
+            call.holder = None;
             self.hold(io, id, settlement);
         } else {
             let is_given_back = settlement.undelivered() == Some(Undelivered::PeerGone);
@@ -75,19 +76,16 @@ impl Caller {
             self.apply(io, id, Input::Hold);
         }
     }
-
-    /// Returns a call unless it has been aborted or has finished since it was held.
-    pub(super) fn held(&mut self, id: CallId) -> Option<&mut Call> {
-        let call = self.calls.get_mut(&id)?;
-        (call.state == State::Held).then_some(call)
-    }
 }
 
 impl Call {
     /// Returns whether the present request would be sent again with its signals, should it turn out not to have started.
     pub(super) fn may_move(&self) -> bool {
-        (self.is_holdable || self.is_dispatched)
-            && self.state == State::Sent
+        // A worker without a store accepts a keyed job, and still refuses it if it drains before the start.
+        let is_queued =
+            self.state == State::Accepted && self.status.place.is_some() && !self.status.is_stored;
+        let is_sent = self.state == State::Sent;
+        ((self.is_holdable && (is_sent || is_queued)) || (self.is_dispatched && is_sent))
             && !self.is_pinned
             && self.signals.is_complete()
     }

@@ -273,7 +273,7 @@ impl CallerInputs for Caller {
     }
 
     fn send_held(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
-        if let Some(call) = self.held(id) {
+        if let Some(call) = self.calls.get_mut(&id).filter(|it| it.state == State::Held) {
             call.send(io, id)?;
             self.apply(io, id, Input::Send);
         }
@@ -281,7 +281,9 @@ impl CallerInputs for Caller {
     }
 
     fn finish_held(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
-        if self.held(id).is_some() {
+        // The abort of a keyed job waits for the worker.
+        let is_waiting = |state| matches!(state, State::Held | State::AwaitingWorker);
+        if self.calls.get(&id).is_some_and(|it| is_waiting(it.state)) {
             self.finish(io, id, outcome);
         }
     }

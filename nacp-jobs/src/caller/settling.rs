@@ -226,7 +226,8 @@ impl Call {
             }
             Some(Next::Unassign(Note::Unavailable))
         } else {
-            (self.has_key() && !is_first).then_some(Next::Resubmit(UNAVAILABLE_DELAY))
+            (self.has_key() && (!is_first || self.is_holdable))
+                .then_some(Next::Resubmit(UNAVAILABLE_DELAY))
         }
     }
 

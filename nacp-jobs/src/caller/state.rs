@@ -40,7 +40,7 @@ impl State {
                 return None;
             }
             (S::Unassigned | S::AwaitingWorker | S::Held, I::Send) => S::Sent,
-            (S::Unassigned | S::AwaitingWorker | S::Sent, I::Hold) => S::Held,
+            (S::Unassigned | S::AwaitingWorker | S::Sent | S::Accepted, I::Hold) => S::Held,
             (S::Sent, I::Accept) => S::Accepted,
             (S::Sent | S::Accepted, I::Delay) => S::Backoff,
             (_, I::Resubmit) => S::AwaitingWorker,

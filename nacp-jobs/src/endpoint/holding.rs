@@ -1,6 +1,6 @@
 //! The driver's operations on the holder, and the sends that pass through it (specification, section 18).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nacp_link::{Refused, Request, StreamId, Token};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
@@ -42,6 +42,16 @@ impl Endpoint {
     pub fn holds_for(&self, app: &AppId) -> bool {
         let holder = self.holder.as_ref();
         holder.is_some_and(|holder| holder.covers(&self.io, app))
+    }
+
+    /// Returns how long a request without a timeout or a key may wait for an app that [is absent](Self::is_absent).
+    pub fn hold_limit(&self, app: &AppId) -> Option<Duration> {
+        self.holds_for(app).then(|| self.io.node.reconnect_grace())
+    }
+
+    /// Returns whether an app is waited for, so that a request whose time ends while it waits for room is `unreachable`.
+    pub fn is_absent(&self, app: &AppId) -> bool {
+        self.holds_for(app) && !self.io.is_online(app)
     }
 
     /// Describes why a request has failed as [unreachable](nacp_link::Undelivered::Unreachable).

@@ -114,6 +114,17 @@ impl Entry {
         delay: Option<Duration>,
     ) {
         queues.insert(io, &self.to, (self.order, token), self.terms.bytes, delay);
+        self.arm(io, token);
+    }
+
+    /// Lets it wait for another grace period.
+    pub(super) fn extend(&mut self, io: &mut Io, token: Token) {
+        // A grace period of zero must not fire again at once.
+        self.terms.since = io.after(Duration::from_secs(1));
+        self.arm(io, token);
+    }
+
+    fn arm(&mut self, io: &mut Io, token: Token) {
         // A deadline in the past would pass for a suspension of the process.
         let expiry = self.terms.expiry(io).map(|at| at.max(io.now));
         io.set(&mut self.expiry, Timer::Held(token), expiry);

@@ -63,6 +63,10 @@ impl Holds {
         self.0.iter().any(|hold| hold.covers(app))
     }
 
+    pub(super) fn dials(&self, app: &AppId) -> bool {
+        self.0.iter().any(|hold| hold.app.as_ref() == Some(app))
+    }
+
     /// Says why an app is not online: by its own connection if that is dialled, and otherwise by a gateway's.
     pub(super) fn explain(&self, app: &AppId) -> Text {
         let own = self.0.iter().find(|hold| hold.app.as_ref() == Some(app));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp_link::Token;
+use nacp_link::{Refused, Token};
 use nacp_proto::AppId;
 
 use crate::io::{Alarm, Io, PROBE, Timer, backoff};
@@ -10,6 +10,9 @@ use crate::sorted::{SortedMap, SortedSet};
 
 /// The approximate bytes of a held request beside its payload.
 const ENTRY_COST: u64 = 512;
+
+/// The bounds of the delay after a refusal, which is the age of the oldest refused request.
+pub(super) const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 /// A request's place in the order of sends.
 pub(super) type Position = (u64, Token);
@@ -35,6 +38,8 @@ struct Queue {
     /// The next retry or probe.
     alarm: Alarm,
     probes: u32,
+    /// The count and the bytes of the refused requests that are being retried. They keep their room, since they may return.
+    retried: (usize, u64),
 }
 
 impl Queue {
@@ -42,26 +47,37 @@ impl Queue {
         self.ready.len() + self.delayed.len()
     }
 
+    const fn is_empty(&self) -> bool {
+        self.len() + self.retried.0 == 0
+    }
+
     fn wake_after(&mut self, io: &mut Io, app: &AppId, delay: Duration) {
-        let at = io.after(delay);
-        if self.alarm.deadline().is_none_or(|set| at < set) {
-            io.set(&mut self.alarm, Timer::Holder(app.clone()), Some(at));
-        }
+        io.set(
+            &mut self.alarm,
+            Timer::Holder(app.clone()),
+            Some(io.after(delay)),
+        );
     }
 }
 
 impl Queues {
-    /// Returns whether a new request fits. As in a backlog, one above the byte cap fits if it is alone.
-    pub(super) fn admit(&mut self, io: &Io, app: &AppId, bytes: u64) -> bool {
-        let caps = io.node.backlog_caps();
-        let fits_caps = self
-            .by_app
-            .get(app)
-            .is_none_or(|queue| queue.len() < caps.count && queue.bytes + bytes <= caps.bytes);
-        let fits =
-            fits_caps && (self.memory == 0 || self.memory + bytes <= io.node.memory_max() / 4);
+    pub(super) fn has(&self, app: &AppId) -> bool {
+        self.by_app.contains_key(app)
+    }
+
+    /// Fails unless a new request fits. As in a backlog, one above the byte cap fits if it is alone.
+    pub(super) fn admit(&mut self, io: &Io, app: &AppId, bytes: u64) -> Result<(), Refused> {
+        let (count, held) = self.by_app.get(app).map_or((0, 0), |queue| {
+            (
+                queue.len().max(queue.retried.0),
+                queue.bytes.max(queue.retried.1),
+            )
+        });
+        let (caps, memory) = (io.node.backlog_caps(), self.memory.max(held));
+        let fits = (count == 0 || (count < caps.count && held + bytes <= caps.bytes))
+            && (memory == 0 || memory + bytes <= io.node.memory_max() / 4);
         self.has_refused |= !fits;
-        fits
+        fits.then_some(()).ok_or(Refused::Full)
     }
 
     /// Returns whether the refused sends should be tried again.
@@ -82,7 +98,9 @@ impl Queues {
         self.memory += bytes + ENTRY_COST;
         if let Some(delay) = delay {
             queue.delayed.insert(position);
-            queue.wake_after(io, app, delay);
+            if queue.delayed.first() == Some(&position) {
+                queue.wake_after(io, app, delay);
+            }
         } else {
             queue.ready.insert(position);
             self.due.insert(app.clone());
@@ -98,7 +116,7 @@ impl Queues {
             self.memory -= bytes + ENTRY_COST;
             self.has_new_room = true;
         }
-        if queue.len() == 0 {
+        if queue.is_empty() {
             io.set(&mut queue.alarm, Timer::Holder(app.clone()), None);
             self.by_app.remove(app);
         }
@@ -126,6 +144,15 @@ impl Queues {
             return false;
         };
         io.set(&mut queue.alarm, Timer::Holder(app.clone()), None);
+        self.has_new_room |= std::mem::take(&mut queue.retried).0 > 0;
+        if queue.is_empty() {
+            self.by_app.remove(app);
+            return false;
+        }
+        if !queue.delayed.is_empty() && io.is_online(app) {
+            queue.retried = (queue.len(), queue.bytes);
+            queue.wake_after(io, app, RETRY.1);
+        }
         queue.ready.extend(std::mem::take(&mut queue.delayed));
         self.due.insert(app.clone());
         true

@@ -1,13 +1,9 @@
 //! What comes back from a link: unstarted requests, and subscriptions that have ended with it (specification, 18.2 and 18.4).
 
-use std::time::Duration;
-
+use super::queues::RETRY;
 use super::*;
 use crate::caller::{HoldNote, is_holdable};
 use crate::io::result_of;
-
-/// The bounds of the delay after a refusal, which is the request's age.
-const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
 impl Holder {
     /// Looks at an event of the node, and gives subscriptions the driver's ids. Returns `true` if the event is the holder's alone.

@@ -101,17 +101,18 @@ impl Holder {
         terms: Terms,
         send: impl FnOnce(&mut Io) -> Result<T, Refused>,
     ) -> Result<Option<T>, Refused> {
-        if self.queues.first(to).is_none() {
-            match send(io) {
-                Err(Refused::Undelivered(Undelivered::NoRoute)) => {}
-                sent => return sent.map(Some),
-            }
+        // A request that the app then refuses could not be turned away.
+        if self.queues.has(to) {
+            self.queues.admit(io, to, terms.bytes)?;
         }
-        // One that has expired while it waited for room takes none.
-        if terms.has_expired(io) || self.queues.admit(io, to, terms.bytes) {
-            Ok(None)
-        } else {
-            Err(Refused::Full)
+        if self.queues.first(to).is_some() {
+            return Ok(None);
+        }
+        match send(io) {
+            Err(Refused::Undelivered(Undelivered::NoRoute)) => {
+                self.queues.admit(io, to, terms.bytes).map(|()| None)
+            }
+            sent => sent.map(Some),
         }
     }
 

@@ -46,8 +46,9 @@ impl Driver {
         if submission.is_join() || to == *self.app_id() || self.evicting.take(&to) {
             cooperate().await;
         }
-        let since = now();
-        let sending = self.send_within(&to, submission.request.limit, |state, now, limit| {
+        let (since, limit) = (now(), submission.request.limit);
+        let has_key = submission.request.key.is_some();
+        let sending = self.send_within(&to, limit, has_key, |state, now, limit| {
             submission.request.limit = limit;
             let before = state.evictions();
             let id = state.endpoint.submit_since(now, since, &submission)?;

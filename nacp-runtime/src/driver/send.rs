@@ -22,7 +22,7 @@ impl Driver {
     /// Cancelling withdraws the request unless it has been transmitted.
     pub async fn request(self: &Arc<Self>, mut request: Request) -> Settlement {
         let (to, since) = (request.to.clone(), now());
-        let sending = self.send_within(&to, request.limit, move |state, now, limit| {
+        let sending = self.send_within(&to, request.limit, false, move |state, now, limit| {
             request.limit = limit;
             state.send_awaited(|endpoint, token| endpoint.request(now, since, &request, token))
         });
@@ -39,14 +39,18 @@ impl Driver {
         to: &AppId,
         settlement: Settlement,
     ) -> Result<Payload, RequestError> {
-        if matches!(
-            settlement,
-            Settlement::Undelivered(Undelivered::Unreachable)
-        ) {
-            cold_path();
-            return Err(RequestError::Unreachable(self.why_unreachable(to)));
+        if let Settlement::Undelivered(reason) = settlement {
+            return Err(self.unanswered(to, reason));
         }
         settled_result(to, settlement)
+    }
+
+    #[cold]
+    pub(super) fn unanswered(&self, to: &AppId, reason: Undelivered) -> RequestError {
+        if reason == Undelivered::Unreachable {
+            return RequestError::Unreachable(self.why_unreachable(to));
+        }
+        RequestError::unanswered(to, reason)
     }
 
     /// Describes why a request to an app has failed as [`Undelivered::Unreachable`].
@@ -122,6 +126,7 @@ impl Driver {
         self: &Arc<Self>,
         to: &AppId,
         limit: Option<Duration>,
+        has_key: bool,
         mut send: impl FnMut(&mut State, Instant, Option<Duration>) -> Result<T, Refused>,
     ) -> Result<T, Undelivered> {
         let since = now();
@@ -130,9 +135,31 @@ impl Driver {
             let limit = deadline.map(|at| at.saturating_duration_since(now));
             send(state, now, limit).map_err(|refused| state.unless_redialling(refused, to, since))
         });
-        let timer = sleep_until(deadline);
-        let sent = self.scheduler.until(timer, pin!(sending)).await;
-        sent.unwrap_or(Err(Undelivered::Timeout))
+        let (driver, app) = (Arc::clone(self), to.clone());
+        let timer = async move {
+            match limit {
+                None if !has_key => driver.hold_expired(&app).await,
+                _ => sleep_until(deadline).await,
+            }
+        };
+        match self.scheduler.until(timer, pin!(sending)).await {
+            Some(sent) => sent,
+            None if self.lock().endpoint.is_absent(to) => Err(Undelivered::Unreachable),
+            None => Err(Undelivered::Timeout),
+        }
+    }
+
+    /// Completes when a send has waited for room for as long as it could have been held.
+    async fn hold_expired(&self, app: &AppId) {
+        let mut limit = self.lock().endpoint.hold_limit(app);
+        loop {
+            sleep_until(limit.and_then(|limit| now().checked_add(limit))).await;
+            if self.lock().endpoint.is_absent(app) {
+                return;
+            }
+            // The link's backpressure has no limit.
+            limit = limit.max(Some(Duration::from_secs(1)));
+        }
     }
 
     /// Issues a command whose token always settles.

@@ -31,6 +31,14 @@ pub(super) trait Work {
         sleep(secs(seconds.into())).await;
         Ok(seconds)
     }
+    /// Gives up as a command-line worker does when its machine shuts down.
+    async fn hand_back(&self, _: JobContext, refusal: serde_json::Value) -> Out {
+        self.call(0).await?;
+        Err(HandlerError::custom(
+            "processor-rejected",
+            nacp::Payload::new(&refusal)?,
+        ))
+    }
     #[nacp(at_most = 1)]
     async fn slow_job(&self, _: JobContext, seconds: u32) -> Out {
         self.slow_call(seconds).await
@@ -68,7 +76,7 @@ pub(super) enum Path {
 pub(super) const PATHS: [Path; 3] = [Path::Named, Path::Unnamed, Path::Gateway];
 
 pub(super) struct Site {
-    network: MemoryTransport,
+    pub(super) network: MemoryTransport,
     starts: Starts,
     pub(super) gateway: Option<NApp>,
     pub(super) app: NApp,

@@ -135,3 +135,49 @@ async fn disconnecting_or_terminating_ends_what_is_held() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_request_behind_keyed_jobs_that_fill_the_caps_still_expires() {
+    let site = Site::with(Path::Gateway, |it| it.queue_max_count(1)).await;
+    let _held = spawn(site.client.job(1).key("a")).await;
+    let _waiting = spawn(site.client.job(2).key("b")).await;
+    let (start, mut sent) = (Instant::now(), site.send(0..3).await);
+    sent.push(spawn(site.client.call(3).timeout(secs(10))).await);
+    let error = RequestError::Unreachable("`server` has not come online".into());
+    assert_eq!(results(sent).await, vec![Err(error); 4]);
+    assert_eq!(start.elapsed().as_secs(), 120);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_requests_count_against_the_caps_through_their_retries() {
+    let site = Site::with(Path::Named, |it| it.queue_max_count(8)).await;
+    let server = site.serve().await;
+    let _running = spawn(site.client.slow_call(500)).await;
+    drain(&server);
+    let mut taken = 0;
+    for _ in 0..20 {
+        sleep(secs(1)).await;
+        taken += u32::from(
+            tokio::time::timeout(secs(3), site.client.job(0).start())
+                .await
+                .is_ok(),
+        );
+    }
+    assert_eq!(taken, 8);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_to_an_app_that_has_dialled_in_ends_with_its_link() {
+    let site = Site::with(Path::Gateway, |it| it.listen("own")).await;
+    let guest = nacp::NApp::builder("guest").transport(site.network.clone());
+    let guest = guest.start().await.unwrap();
+    guest.connect("client@own").await.unwrap();
+    let mut events = site.app.subscribe("guest", "tick").await.unwrap();
+    guest.terminate().await;
+    assert!(
+        tokio::time::timeout(secs(1), events.next())
+            .await
+            .unwrap()
+            .is_none()
+    );
+}

@@ -34,9 +34,15 @@ impl Worker {
         }
     }
 
-    /// Lets the callers of queued jobs without a key take them elsewhere. The worker must be closed.
-    pub(crate) fn give_back_queued(&self, io: &mut Io) {
-        let is_queued = |job: &Job| job.key.is_none() && job.state == State::Queued;
+    /// Lets the callers of queued jobs that are not stored take them elsewhere. The worker must be closed.
+    pub(crate) fn give_back_queued(&mut self, io: &mut Io) {
+        // A signal could still start these.
+        let is_paused = |job: &Job| job.key.is_none() && job.state == State::Held;
+        for id in self.jobs.select(&is_paused) {
+            self.discard(io, id, shutting_down());
+        }
+        self.advance(io);
+        let is_queued = |job: &Job| !self.store.holds(job) && job.state == State::Queued;
         for id in self.jobs.select(&is_queued) {
             for (_, reader) in self.readers.of(id) {
                 io.node.set_unstarted(&reader.running);

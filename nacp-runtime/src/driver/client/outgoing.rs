@@ -171,7 +171,7 @@ impl Outgoing {
         let to = submission.request.to.clone();
         let sending = pin!(driver.submit(submission));
         let sent = unless_abandoned(self.parent.as_ref(), sending).await?;
-        sent.map_err(|reason| RequestError::unanswered(&to, reason))
+        sent.map_err(|reason| driver.unanswered(&to, reason))
     }
 
     pub(super) fn submission(&self, request: Request) -> Submission {
