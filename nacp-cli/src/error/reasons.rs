@@ -140,7 +140,8 @@ mod tests {
             .collect();
         exist.extend(reasons_of("report.rs"));
         exist.extend(reasons_of("undelivered.rs"));
-        let known = all().filter(|known| known.met != Met::Here);
+        // The CLI had this reason before the library, and keeps its category.
+        let known = all().filter(|known| known.met != Met::Here || known.word == "unreachable");
         let known: BTreeSet<_> = known.map(|known| known.word.to_owned()).collect();
         assert_eq!(known, exist);
     }

@@ -460,8 +460,8 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
             Exit::LinkLost
         };
         // In these cases the request may have run, which "undelivered" would deny.
-        let message = if matches!(error, RequestError::Gone(_) | RequestError::TimedOut) {
-            error.to_string()
+        let message = if matches!(error, RequestError::Gone(_)) || reason == Undelivered::Timeout {
+            escaped(error.to_string())
         } else {
             format!("undelivered: {reason}")
         };

@@ -28,7 +28,7 @@ pub(super) const HERE: &[Known] = &[
         word: "unreachable",
         met: Met::Here,
         meaning: "The operating system has no route to the address, or the proxy opened no tunnel. \
-         In Python, a request that has timed out with this reason was not sent.",
+         A request that fails with this reason has waited for its app in vain, and has not started.",
         heals: "When the network is back.",
         advice: "check the address and this machine's network",
     },
