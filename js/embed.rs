@@ -78,6 +78,7 @@ modules! {
     "src/transport/address.js",
     "src/transport/admission.js",
     "src/transport/channel.js",
+    "src/transport/exemptions.js",
     "src/transport/page.js",
     "src/transport/sockets.js",
     "src/wire/bigint.js",

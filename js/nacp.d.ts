@@ -243,7 +243,7 @@ export interface ConnectOptions {
    *
    * Calls, jobs, streams and subscribes wait for the peer, and are sent again if they provably never started, which changes a job's `id`.
    * Each waits for its `timeout`, or else for `grace`, and then rejects with `unreachable`, or with the last refusal of a peer that is online.
-   * Beyond `queueMaxCount` or `queueMaxBytes` it rejects with `limit-reached`. Only its `timeout` limits a keyed job.
+   * Beyond `queueMaxCount` or `queueMaxBytes` a new one rejects with `limit-reached`. Only its `timeout` limits a keyed job.
    *
    * If the target is a gateway, or has not been online yet, the same holds for the links from `reach`.
    */
@@ -423,6 +423,7 @@ export interface Options<Api = unknown> {
   /**
    * How long a message may stay unacknowledged before the link goes offline; 10 000 by default. It counts from the last progress of a
    * slow transfer, and is multiplied by the unacknowledged MiB up to that message, at most by 8 on a direct connection.
+   * There, the message's own size does not count if the peer reports its progress.
    */
   ackTimeout?: number;
   /** The time between heartbeats; 60 000 by default. */

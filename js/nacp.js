@@ -8,6 +8,7 @@ import { decode, encodeMessage } from "./src/wire/cbor.js";
 import { MessageClock } from "./src/base/clock.js";
 import { DedupWindow } from "./src/base/collections.js";
 import { Dialler } from "./src/routing/dialler.js";
+import { digest } from "./src/worker/digest.js";
 import { RequestError } from "./src/base/error.js";
 import { checkFields } from "./src/base/fields.js";
 import { Handlers } from "./src/worker/handlers.js";
@@ -59,7 +60,7 @@ export class NApp {
   handlers;
   clock = new MessageClock();
   router = new Router(this);
-  throttle = new Throttle();
+  throttle = new Throttle(digest);
   /** Who waits for a link to change. */
   waiting = new Set();
   /** Accepted channels whose register has not been answered. */

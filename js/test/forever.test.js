@@ -310,3 +310,81 @@ test("4.7.6: the timeout of a check counts from the peer's latest message", asyn
   await advance(1);
   assert.equal(link.state, "offline");
 });
+
+test("18.2.5: requests that return are held beyond the caps", async (t) => {
+  const { link, up } = await client(t, { limits: { queueMaxCount: 2 } });
+  const wire = await up();
+  range(6).forEach((n) => watch(link.request("work", n)));
+  for (const message of sent(wire).slice(0, 3)) refuse(wire, message);
+  goodbye(wire);
+  assert.deepEqual(values(sent(await up("2"))), range(6));
+});
+
+test("18.2.4: refused requests keep their room while they are retried", async (t) => {
+  const { link, up, advance } = await client(t, { limits: { queueMaxCount: 1 } });
+  const [wire, first] = [await up(), watch(link.request("work", 0))];
+  refuse(wire, sent(wire)[0]);
+  await advance(100);
+  const second = watch(link.request("work", 1));
+  for (const n of [2, 1]) refuse(wire, sent(wire)[n]);
+  await settled();
+  assert.deepEqual(states([first, second]), ["pending", "limit-reached"]);
+});
+
+test("18.2.4: refused requests are retried in their original order", async (t) => {
+  const { link, up, advance } = await client(t);
+  const wire = await up();
+  watch(link.request("work", 0));
+  await advance(500);
+  watch(link.request("work", 1));
+  for (const message of sent(wire)) refuse(wire, message);
+  await advance(500);
+  assert.deepEqual(values(sent(wire)), [0, 1, 0, 1]);
+});
+
+for (const isDetached of [false, true]) {
+  for (const isDrain of [false, true]) {
+    test(`a queued keyed job ${isDetached ? "without" : "with"} a handle moves after a ${isDrain ? "drain" : "termination"}`, async (t) => {
+      const { link, up } = await client(t);
+      const [wire, job] = [await up(), link.run("work", 0, { key: "k" })];
+      ack(wire, job.id);
+      request(wire, "NApp.state", { isAccepted: true, place: 1 }, { parentId: job.id });
+      if (isDetached) job.detach();
+      if (isDrain) refuse(wire, job);
+      goodbye(wire);
+      watch(link.request("work", 1));
+      assert.deepEqual(values(sent(await up("2"))), [0, 1]);
+    });
+  }
+}
+
+test("4.9.4: a job that is handed back after its start is not sent again", async (t) => {
+  const { link, up } = await client(t);
+  const wire = await up();
+  for (const refusal of [{ hasStarted: true }, { error: "the worker is shutting down: killed" }]) {
+    const job = link.run("work");
+    wire.answer(job, { isUnavailable: true, ...refusal }, { isOk: false, whyNotOk: "processor-rejected" });
+    await assert.rejects(job.response(), { reason: "processor-rejected" });
+  }
+});
+
+test("10.1.5: a call outlasts expired admissions without a warning", async (t) => {
+  let token = 0;
+  const { link, up, wires, advance, warnings } = await client(t, { auth: () => token });
+  let wire = await up();
+  const call = link.request("work");
+  const [{ id }] = sent(wire);
+  for (token of range(5)) {
+    await advance(5000);
+    ack(wire, "ffffffff-ffff-8ffc-8000-000000000002");
+    wire.cut();
+    wires.push((wire = new Wire("server", "app")));
+    await advance(100);
+    assert.equal(wire.heard[0].payload.auth, token);
+    await wire.admit(native("1", { instance: "1", wire: 2 }));
+    await settled();
+    assert.deepEqual([link.resumed, sent(wire).map((message) => message.id)], [true, [id]]);
+  }
+  wire.answer({ id }, 7);
+  assert.deepEqual([await call, warnings], [7, []]);
+});

@@ -85,3 +85,15 @@ test("a drain does not wait for a caller that has been offline for 15 s", async 
   await advance(1);
   assert.equal(drained.state, "resolved");
 });
+
+test("4.9.1: an app that closes gives back a queued keyed job, and does not start it", async (t) => {
+  const { app, connect } = scenario(t);
+  const finishers = [];
+  app.job("one", () => new Promise((resolve) => finishers.push(resolve)), { atMost: 1 });
+  const wire = await connect();
+  const [running] = ["a", "b"].map((key) => request(wire, "one", {}, { kind: "event", key }));
+  await app.close();
+  finishers[0]();
+  await settled();
+  assert.deepEqual([finishers.length, ofType(wire, "unregister")[0].payload.started], [1, [running]]);
+});

@@ -60,17 +60,44 @@ test("refusals of one source slow down to 5 s, and are forgotten after a minute"
   await takes(100, "a");
 });
 
-test("parallel guesses wait behind eight delayed refusals, and 64 wait at most", async (t) => {
+test("beyond 128 app ids, parallel guesses wait behind eight delayed refusals, and 64 wait at most", async (t) => {
   virtualTime(t);
   const admit = t.mock.fn((name) => name === "honest");
   const { connect } = scenario(t, { admit });
-  for (const n of range(64)) {
+  for (const n of range(128 + 64)) {
     connect({}, `guess-${n}`, "a");
     await settled();
   }
-  assert.equal(admit.mock.callCount(), 8);
+  assert.equal(admit.mock.callCount(), 128 + 8);
   assert.equal((await connect({}, "last", "a")).refusal, "limit-reached");
   assert.equal((await connect(native("1"), "honest", "b")).refusal, undefined);
+});
+
+test("10.4: a hundred revoked clients do not delay a valid one at their address", async (t) => {
+  const advance = virtualTime(t);
+  const { app, connect } = scenario(t, { admit: (_, auth) => auth === "right" });
+  for (const [round, auth] of ["old", "old", "other"].entries()) {
+    for (const n of range(100)) connect({ auth }, `revoked-${n}`, "a");
+    await settled();
+    connect(native("1", { auth: "right" }), `valid-${round}`, "a");
+    await settled();
+    assert.equal(app.links.get(`valid-${round}`)?.state, "online");
+    await advance(5000);
+  }
+});
+
+test("10.4: an app id gets one guess without waiting, and may repeat it, one at a time", async (t) => {
+  const advance = virtualTime(t);
+  const admit = t.mock.fn((name) => name === "slow" && never());
+  const { connect } = scenario(t, { admit });
+  range(1 + 64).forEach(() => connect({}, "slow", "a"));
+  const refusals = async (...guesses) => {
+    const wires = Promise.all(guesses.map((auth) => connect({ auth }, "peer", "a")));
+    await advance(1000);
+    return (await wires).map(({ refusal }) => refusal);
+  };
+  assert.deepEqual(await refusals(1, 1), ["unauthorized", "limit-reached"]);
+  assert.deepEqual(await refusals(2, 1), ["limit-reached", "unauthorized"]);
 });
 
 test("admit has 10 s, and does not hold up other peers", async (t) => {

@@ -11,17 +11,17 @@ import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario,
 const MIB = 1 << 20;
 
 /** Starts an app that has sent its peer a request with `length` bytes. `pass` lets time go by, and returns why the connection closed. */
-async function sending(t, length, options, unsent = 0) {
+async function sending(t, length, options, unsent = 0, info = undefined) {
   const advance = virtualTime(t);
   const { app, connect } = scenario(t, options);
-  const wire = Object.assign(await connect(), { unsent });
+  const wire = Object.assign(await connect(info), { unsent, drained() {} });
   const link = app.links.get("peer");
   link.request("store", new Uint8Array(length)).catch(() => {});
   const pass = async (seconds) => {
     for (let n = 0; n < seconds; n++) await advance(1000);
     return wire.closed;
   };
-  return { wire, link, pass };
+  return { wire, link, pass, connect };
 }
 
 test("a message that may be draining from socket buffers gets one ACK timeout for each MiB, up to 8", async (t) => {
@@ -31,6 +31,33 @@ test("a message that may be draining from socket buffers gets one ACK timeout fo
       assert.deepEqual([await pass(seconds - 1), await pass(1)], [undefined, "ack-timeout"]);
     });
   }
+});
+
+for (const [where, unsent, seconds] of [["in socket buffers", 0, 10], ["partly written", 2 * MIB, 12]]) {
+  test(`an upload that is ${where} ends a silent connection after ${seconds} s if its peer sends receipts`, async (t) => {
+    const { wire, pass } = await sending(t, 10 * MIB, {}, unsent, native("1", { wire: 2 }));
+    wire.unsent *= 0.75;
+    assert.deepEqual([await pass(seconds - 1), await pass(1)], [undefined, "ack-timeout"]);
+  });
+}
+
+test("receipts keep a partly written upload alive", async (t) => {
+  const { wire, pass } = await sending(t, 10 * MIB, {}, MIB, native("1", { wire: 2 }));
+  for (let n = 0; n < 12; n++) {
+    assert.equal(await pass(9), undefined);
+    ack(wire, RECEIPT);
+  }
+  assert.deepEqual([await pass(9), await pass(1)], [undefined, "ack-timeout"]);
+});
+
+test("the replay of an upload that timed out does not rely on receipts", async (t) => {
+  const { link, pass, connect } = await sending(t, 2.5 * MIB, {}, 0, native("1", { wire: 2 }));
+  assert.equal(await pass(10), "ack-timeout");
+  await connect(native("1", { wire: 2 }));
+  await pass(29);
+  assert.equal(link.state, "online");
+  await pass(1);
+  assert.equal(link.state, "offline");
 });
 
 test("an acknowledged transfer gives later messages no extra time", async (t) => {

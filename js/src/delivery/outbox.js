@@ -2,7 +2,7 @@
 // goes out again, in order, over the next connection.
 
 import { FULL } from "../transport/channel.js";
-import { MIB, flowOf } from "./flow.js";
+import { MIB, MIN_BULK, flowOf } from "./flow.js";
 import { frames } from "../wire/frames.js";
 import { Deadline } from "../base/timer.js";
 
@@ -10,6 +10,8 @@ import { Deadline } from "../base/timer.js";
 const RELAY_WINDOW = 4 * MIB;
 /** Bytes of a message between two interludes. Each takes a place in the receiver's deduplication window. */
 const INTERLUDE_BYTES = 256 << 10;
+/** Milliseconds between looks at a socket with waiting bytes. Its progress is dated by the look that sees it. */
+const SOCKET_POLL = 2000;
 
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
@@ -30,6 +32,8 @@ export class Outbox {
   #probe;
   /** The connection, while it takes no more. */
   #full;
+  /** The record that is partly written and expects receipts, as `{ record, sentAt, end }`. It is timed from its latest frame. */
+  #upload;
   #watch;
   /** Through a gateway: when it last sent a receipt in the app's name, and when the oldest record was last seen waiting in the relay. */
   #receiptAt = -Infinity;
@@ -187,7 +191,7 @@ export class Outbox {
   }
 
   unbind() {
-    this.#channel = this.#flow = this.#full = this.#probe = this.#marker = undefined;
+    this.#channel = this.#flow = this.#full = this.#upload = this.#probe = this.#marker = undefined;
     this.#receiptAt = -Infinity;
     this.#watch?.cancel();
     this.#watch = undefined;
@@ -212,6 +216,7 @@ export class Outbox {
   }
 
   #dequeue(record) {
+    if (this.#upload?.record === record) this.#upload = undefined;
     if (this.#waiting.delete(record)) this.waitingBytes -= record.message.length;
   }
 
@@ -219,6 +224,7 @@ export class Outbox {
     if (this.#full) return;
     for (const record of this.#waiting) {
       if (!this.#channel || (record.isReliable && !this.#fitsWindow(record))) return;
+      if (!record.frames) record.start = this.#flow.written;
       record.frames ??= frames(record.message, this.#chunk);
       let sinceInterlude = 0;
       for (let next = record.frames.next(); !next.done; next = record.frames.next()) {
@@ -230,7 +236,7 @@ export class Outbox {
         sinceInterlude += next.value.length;
         record.sentTo = this.#peer;
         // A shared connection takes only whole messages.
-        if (this.#channel.unsent >= FULL && !this.#channel.gateway) return this.#pause();
+        if (this.#channel.unsent >= FULL && !this.#channel.gateway) return this.#pauseWithin(record);
       }
       this.#sent(record);
       if (this.#channel?.gateway && this.#channel.unsent >= FULL) return this.#pause();
@@ -243,6 +249,19 @@ export class Outbox {
     // A gateway can lose a single ACK. The receiver must still remember that message when it is replayed.
     const [oldest] = this.#out.keys();
     return !oldest || (this.#position - oldest.position < this.#window && this.#outBytes + message.length <= RELAY_WINDOW);
+  }
+
+  /** Early releases with wire 2 send no receipts, so a record that has timed out does not rely on them again. */
+  #expectsReceipts({ isReliable, hasStalled }) {
+    return isReliable && !hasStalled && !this.#channel.gateway && this.#peer.wire >= 2;
+  }
+
+  #pauseWithin(record) {
+    if (this.#expectsReceipts(record)) {
+      this.#upload = { record, sentAt: performance.now(), end: record.start };
+      this.#startWatch();
+    }
+    this.#pause();
   }
 
   #pause() {
@@ -274,13 +293,19 @@ export class Outbox {
   #startWatch() {
     if (this.#watch) return;
     this.#flow?.lookAtSending();
-    this.#watch = new Deadline(this.#look, this.ackTimeout);
+    this.#watch = new Deadline(this.#look, this.#lookInterval);
   }
 
-  /** What has waited longest for its ACK, as `{ sentAt, end }`. */
+  get #lookInterval() {
+    return this.#channel?.unsent >= MIN_BULK && !this.#channel.gateway && this.#peer.wire >= 2 ? Math.min(SOCKET_POLL, this.ackTimeout) : this.ackTimeout;
+  }
+
+  /** What has waited longest for its ACK, as `{ record, sentAt, end }`. The bytes up to `end` may drain unseen. */
   get #oldest() {
     const [[record, sentAt] = []] = this.#out;
-    return !record || this.#probe?.sentAt < sentAt ? this.#probe : { sentAt, end: record.end };
+    const oldest = record ? { record, sentAt, end: this.#expectsReceipts(record) ? record.start : record.end } : this.#upload;
+    if (!oldest || !this.#probe) return oldest ?? this.#probe;
+    return this.#probe.sentAt < oldest.sentAt ? { ...oldest, sentAt: this.#probe.sentAt, end: Math.min(this.#probe.end, oldest.end) } : oldest;
   }
 
   /** Returns when a transfer that may be delaying the ACK of a message last advanced. */
@@ -314,8 +339,11 @@ export class Outbox {
     const oldest = this.#oldest;
     if (!oldest || !this.#channel) return;
     const deadline = Math.max(oldest.sentAt, this.#movedAt(oldest.sentAt)) + this.#scale(oldest) * this.ackTimeout;
-    const left = Math.min(deadline - performance.now(), this.ackTimeout);
-    if (left <= 0) return void this.onstalled?.();
+    const left = Math.min(deadline - performance.now(), this.#lookInterval);
+    if (left <= 0) {
+      if (oldest.record) oldest.record.hasStalled = true;
+      return void this.onstalled?.();
+    }
     this.#mark();
     this.#watch = new Deadline(this.#look, Math.max(left, 1000));
   };

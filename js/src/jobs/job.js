@@ -156,9 +156,12 @@ export class Job extends Stream {
 
   /** Forgets a request that never started. Returns `false` if another one could not take its place. */
   #takeBack(giveBack, wasQueued) {
-    if (this.#hasArrived || this.#options.hasStarted?.() || !this.#signals.canRewind) return false;
+    // A worker without a store accepts a keyed job, and still gives it back if it shuts down before the start.
+    const isQueued = this.#isRequestAccepted && !this.#submission.isStored && (wasQueued || this.state.place !== undefined);
+    if ((this.#hasArrived && !isQueued) || this.#options.hasStarted?.() || !this.#signals.canRewind) return false;
     this.#isHeld = true;
-    this.#submission.id = undefined;
+    this.#hasArrived = this.#isRequestAccepted = false;
+    this.#submission.givenBack();
     this.#signals.rewind();
     giveBack(wasQueued || this.#wasQueued);
     return true;

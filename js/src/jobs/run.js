@@ -41,7 +41,7 @@ export class Run {
   onhalt = new Set();
   /** Called when the handler is told to pause or stop, so that a wait for a stream can act as a pause point. */
   oncontrol;
-  /** Whether it is a job without a key that has not started, and that its caller may therefore send elsewhere. */
+  /** Whether it is a job without a hub that has not started, and that its caller may therefore send elsewhere. */
   isReturnable = false;
 
   /** `attempt` is `{ number, checkpoint, reporter }` under a hub. */

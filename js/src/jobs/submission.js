@@ -34,6 +34,11 @@ export class Submission {
     this.isStored ||= isStored;
   }
 
+  /** The first request never started, so the next one takes its place. */
+  givenBack() {
+    this.id = this.#acceptedBy = undefined;
+  }
+
   /**
    * Returns the mode of the next request, or `undefined` if it is unmarked.
    * @param {Worker} worker

@@ -5,7 +5,7 @@ import { onAbort } from "../jobs/abandon.js";
 import { RequestError } from "../base/error.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
 
-/** Milliseconds until a refused request is repeated on a link that stays online: its age, within these bounds. */
+/** Milliseconds until refused requests are repeated on a link that stays online: the age of the oldest, within these bounds. */
 const [MIN_RETRY, MAX_RETRY] = [100, 2000];
 
 /**
@@ -33,17 +33,21 @@ const [MIN_RETRY, MAX_RETRY] = [100, 2000];
  * @property {(result: unknown) => void} resolve
  * @property {(error: unknown) => void} reject
  * @property {RequestError} [refusal] The latest one.
- * @property {string} [exceeds] The cap that keeps it from being held.
+ * @property {string} [exceeds] The cap that was reached at its send. Any other request is held regardless when it returns.
  */
 
 /** @typedef {Terms & Progress} Request */
 
 export class Holder {
-  /** @type {Map<Request, () => void>} Each with the function that cancels its timers and its listener. */
+  /** @type {Map<Request, () => void>} Each with the function that cancels its timer and its listener. */
   #held = new Map();
   #count = 0;
   #bytes = 0;
   #sent = 0;
+  /** @type {{ order: number, timer: ReturnType<typeof setTimeout> } | undefined} Set by the oldest refused request. */
+  #nextRetry;
+  /** @type {{ count: number, bytes: number, until: number } | undefined} The room that retried requests keep, since they may return. */
+  #retried;
   #napp;
   #link;
 
@@ -64,11 +68,13 @@ export class Holder {
   send(attempt, terms) {
     const sentAt = performance.now();
     const until = sentAt + (terms.timeout ?? (terms.isKeyed ? Infinity : this.#napp.options.grace));
-    return new Promise((resolve, reject) => this.#try({ ...terms, attempt, order: this.#sent++, sentAt, until, resolve, reject }));
+    const exceeds = this.#exceededLimit(terms);
+    return new Promise((resolve, reject) => this.#try({ ...terms, attempt, exceeds, order: this.#sent++, sentAt, until, resolve, reject }));
   }
 
   /** Sends what is held in its original order, once the link is online. */
   flush() {
+    this.#retried = undefined;
     for (const request of [...this.#held.keys()].sort((one, other) => one.order - other.order)) this.#retry(request);
   }
 
@@ -80,11 +86,13 @@ export class Holder {
   /** @param {Request} request */
   #try(request) {
     const hasTimeout = typeof request.timeout === "number";
+    // A retry always has a link.
+    const isNew = this.#link.state === "dropped";
     let isUnstarted = false;
     const giveBack = (wasQueued = false) => {
       isUnstarted = true;
       // Room is reserved now, because rejections do not arrive in the order of their requests.
-      request.exceeds = this.#exceededLimit(request);
+      if (isNew || request.exceeds) request.exceeds = this.#exceededLimit(request);
       if (!request.exceeds) this.#account(request, 1);
       if (wasQueued && !hasTimeout) request.until = Math.max(request.until, performance.now() + this.#napp.options.grace);
     };
@@ -97,31 +105,51 @@ export class Holder {
    * @param {RequestError} error
    */
   #hold(request, error) {
-    const { signal, until, sentAt, exceeds } = request;
+    const { signal, until, exceeds } = request;
     if (exceeds) return request.reject(new RequestError("limit-reached", { error: `the requests that wait for \`${this.#link.app}\` exceed \`${exceeds}\`` }));
     if (error.reason === "processor-rejected") request.refusal = error;
     const now = performance.now();
     const expiry = until < Infinity ? new Deadline(() => this.#expire(request), Math.min(until - now, MAX_TIMER)) : undefined;
-    const delay = Math.min(Math.max(now - sentAt, MIN_RETRY), MAX_RETRY);
-    const retry = this.#link.state === "online" ? setTimeout(() => this.#retry(request), delay) : undefined;
+    if (this.#link.state === "online") this.#scheduleRetry(request);
     const unwatch = signal && onAbort(signal, () => this.#fail(request, signal.reason));
     this.#held.set(request, () => {
       expiry?.cancel();
-      clearTimeout(retry);
       unwatch?.();
     });
     if (signal?.aborted) this.#fail(request, signal.reason);
     else if (!this.#link.isForever) this.#fail(request, this.#unwanted());
   }
 
+  /** @param {Request} request */
+  #scheduleRetry({ order, sentAt }) {
+    if (this.#nextRetry && this.#nextRetry.order < order) return;
+    this.#cancelRetry();
+    const delay = Math.min(Math.max(performance.now() - sentAt, MIN_RETRY), MAX_RETRY);
+    this.#nextRetry = { order, timer: setTimeout(() => this.#retryRefused(), delay) };
+  }
+
+  #cancelRetry() {
+    clearTimeout(this.#nextRetry?.timer);
+    this.#nextRetry = undefined;
+  }
+
+  #retryRefused() {
+    const room = { count: this.#count, bytes: this.#bytes, until: performance.now() + MAX_RETRY };
+    this.#cancelRetry();
+    this.flush();
+    this.#retried = room;
+  }
+
   /**
    * Like the backlog, an empty holder takes any one request.
-   * @param {Request} request
+   * @param {Terms} terms
    */
   #exceededLimit({ size, isKeyed }) {
-    if (isKeyed || this.#count === 0) return undefined;
-    if (this.#count >= this.#napp.limits.queueMaxCount) return "queueMaxCount";
-    return this.#bytes + size > this.#napp.limits.queueMaxBytes ? "queueMaxBytes" : undefined;
+    if (this.#retried && performance.now() >= this.#retried.until) this.#retried = undefined;
+    const [count, bytes] = [Math.max(this.#count, this.#retried?.count ?? 0), Math.max(this.#bytes, this.#retried?.bytes ?? 0)];
+    if (isKeyed || count === 0) return undefined;
+    if (count >= this.#napp.limits.queueMaxCount) return "queueMaxCount";
+    return bytes + size > this.#napp.limits.queueMaxBytes ? "queueMaxBytes" : undefined;
   }
 
   /** @param {Request} request */
@@ -159,6 +187,7 @@ export class Holder {
     if (!cancel) return false;
     cancel();
     this.#account(request, -1);
+    if (this.#held.size === 1) this.#cancelRetry();
     return this.#held.delete(request);
   }
 

@@ -17,6 +17,7 @@ import { parsePayload, parsePeer } from "../wire/validation.js";
  * @typedef {object} App
  * @property {import("../base/limits.js").Limits} limits
  * @property {unknown} decl
+ * @property {boolean} isClosed
  * @property {{ serve(link: Link, request: object): void }} handlers
  */
 
@@ -298,7 +299,8 @@ export class Responder {
   /** Starts no more requests. Returns those that have started and may be open at the peer, or `undefined` if they are not all known. */
   leave() {
     this.#hasLeft = true;
-    this.stopServing(new Set([...this.#runs].filter(([, run]) => run.isReturnable).map(([id]) => id)));
+    const returned = [...this.#runs].filter(([, run]) => run.isReturnable && (!run.key || this.#napp.isClosed));
+    this.stopServing(new Set(returned.map(([id]) => id)));
     if (this.#hasDiscarded) return undefined;
     return [...this.#runs.keys(), ...this.#parts.keys(), ...this.#sender.outbox.answered.filter((id) => !this.#refused?.has(id))];
   }

@@ -188,7 +188,7 @@ async function judge(napp, { source, certificate }, { from, to, v, payload, refu
   if (v?.major !== 2) return "version-mismatch";
   if (certificate && !covers(certificate.all, from)) return "unauthorized";
   if (refusal || !napp.admit) return refusal;
-  return napp.throttle.check(source, () => napp.admit(from, payload.auth, {}));
+  return napp.throttle.check(source, from, payload.auth, () => napp.admit(from, payload.auth, {}));
 }
 
 /** Returns whether `app` may have a link. At the limit, evicts a link of the source with the most, or else an offline link. */

@@ -242,7 +242,7 @@ export class Router {
     if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return refuse("limit-reached");
     this.#applicants.set(from, accept);
     if (isPending) return;
-    throttle.check(`app ${from}`, () => admit(from, undefined, { gateway: uplink.gateway.app })).then((reason) => {
+    throttle.check(`app ${from}`, from, undefined, () => admit(from, undefined, { gateway: uplink.gateway.app })).then((reason) => {
       const acceptLatest = this.#applicants.get(from);
       this.#applicants.delete(from);
       if (reason) refuse(reason);

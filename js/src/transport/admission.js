@@ -2,6 +2,7 @@
 // Bounds on peers that have not authenticated yet (specification, sections 6 and 10).
 
 import { ofLargestSource } from "../base/collections.js";
+import { Exemptions } from "./exemptions.js";
 import { Deadline, backgroundTimer } from "../base/timer.js";
 
 /** The delay of a refusal doubles from the first value to the second, in milliseconds. */
@@ -10,15 +11,16 @@ const [MIN_DELAY, MAX_DELAY] = [100, 5000];
 const PERIOD = 60_000;
 /** Milliseconds that `admit` may take. */
 const ADMIT_TIMEOUT = 10_000;
-/** While this many refusals of a source are being delayed, its other credentials are not checked. */
+/** While this many refusals of a source are being delayed, its other credentials are not checked. `Exemptions` neither wait nor count. */
 const MAX_DELAYED = 8;
-/** Registers of one source that may await a decision. */
+/** Registers of one source that may await a decision, besides the exempt ones. */
 const MAX_PENDING = 64;
 /** Log lines for one source in one period. */
 const MAX_LOGGED = 4;
 const MAX_SOURCES = 4096;
 
 /** @typedef {"unauthorized" | "limit-reached" | undefined} Refusal */
+/** @typedef {import("./exemptions.js").Claim} Claim */
 
 /**
  * Returns the unit that limits apply to: an IPv4 address, or the /64 network of an IPv6 address, which one host usually owns.
@@ -70,14 +72,22 @@ export class Unregistered {
 export class Throttle {
   /** @type {Map<string, SourceThrottle>} Least recently used first. */
   #sources = new Map();
+  #hash;
+
+  /** @param {(value: unknown) => string} digest In hexadecimal. Only 52 bits are kept, to save memory. */
+  constructor(digest) {
+    this.#hash = (/** @type {unknown} */ value) => Number.parseInt(digest(value).slice(0, 13), 16);
+  }
 
   /**
    * Runs `admit` and resolves with the reason for refusing the peer, if any. Never rejects.
    * @param {string} source
+   * @param {string} app
+   * @param {unknown} auth
    * @param {() => unknown} admit
    * @returns {Promise<Refusal>}
    */
-  check(source, admit) {
+  check(source, app, auth, admit) {
     const throttle = this.#sources.get(source) ?? new SourceThrottle();
     this.#sources.delete(source);
     this.#sources.set(source, throttle);
@@ -85,12 +95,13 @@ export class Throttle {
       const [oldest] = this.#sources.keys();
       this.#sources.delete(oldest);
     }
-    return throttle.check(admit);
+    return throttle.check({ app: this.#hash(app), credential: this.#hash(auth) }, admit);
   }
 }
 
 class SourceThrottle {
   #pending = 0;
+  #exemptions = new Exemptions();
   /** @type {Set<Promise<unknown>>} */
   #delays = new Set();
   #nextDelay = MIN_DELAY;
@@ -99,16 +110,22 @@ class SourceThrottle {
   #loggedAt = [];
 
   /**
+   * @param {Claim} claim
    * @param {() => unknown} admit
    * @returns {Promise<Refusal>}
    */
-  async check(admit) {
-    if (this.#pending >= MAX_PENDING) return "limit-reached";
-    this.#pending += 1;
-    while (this.#delays.size >= MAX_DELAYED) await Promise.race(this.#delays);
+  async check(claim, admit) {
+    const isExempt = this.#exemptions.begin(claim);
+    if (!isExempt) {
+      if (this.#pending >= MAX_PENDING) return "limit-reached";
+      this.#pending += 1;
+      while (this.#delays.size >= MAX_DELAYED) await Promise.race(this.#delays);
+    }
     const refusal = await this.#decide(admit);
-    if (refusal === "unauthorized") await this.#delay();
-    this.#pending -= 1;
+    if (refusal !== "limit-reached") this.#exemptions.checked(claim, refusal !== undefined);
+    if (refusal === "unauthorized") await (isExempt ? this.#sleep() : this.#delay());
+    if (isExempt) this.#exemptions.finish(claim);
+    else this.#pending -= 1;
     return refusal;
   }
 
@@ -136,14 +153,18 @@ class SourceThrottle {
 
   async #delay() {
     while (this.#delays.size >= MAX_DELAYED) await Promise.race(this.#delays);
+    const delay = this.#sleep();
+    this.#delays.add(delay);
+    await delay;
+    this.#delays.delete(delay);
+  }
+
+  #sleep() {
     const now = performance.now();
     const time = now - this.#refusedAt >= PERIOD ? MIN_DELAY : this.#nextDelay;
     this.#refusedAt = now;
     this.#nextDelay = Math.min(2 * time, MAX_DELAY);
-    const delay = new Promise((resolve) => backgroundTimer(() => resolve(undefined), time));
-    this.#delays.add(delay);
-    await delay;
-    this.#delays.delete(delay);
+    return new Promise((resolve) => backgroundTimer(() => resolve(undefined), time));
   }
 
   /** @param {unknown} error */

@@ -274,12 +274,17 @@ export class Handlers {
     try {
       const queued = slots.acquire(run);
       if (queued) {
-        run.isReturnable = !request.key;
+        run.isReturnable = request.target !== "NApp.attempt";
         // Giving way here would let a later job start first.
         await queued.then(() => run.proceed());
         run.isReturnable = false;
         // An unregister may have returned it since `proceed` resolved.
         run.signal.throwIfAborted();
+        // A keyed job outlives its requests, but its callers take it to this app's successor.
+        if (run.key && this.#napp.isClosed) {
+          stage = "failed";
+          return answer("failed", DRAINING);
+        }
       }
       const result = hasStreams ? runWithStreams(run, entry, request) : handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
