@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::hex;
 
+/// The bytes of an unregister or a response beside its payload, with the longest app ids.
+pub(crate) const ENVELOPE: usize = 768;
+
 /// The payload of an unregister between native apps.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Farewell {

@@ -36,7 +36,7 @@ pub(crate) use outbound::{Submission, Unread};
 pub(crate) use segments::SEGMENT;
 pub use segments::SegmentLimits;
 pub(crate) use send::{signal_body, subscribe_body};
-pub(crate) use session::Stamp;
+pub(crate) use session::{CurrentRequests, Stamp};
 pub(crate) use state::Route;
 
 use std::hint::cold_path;
@@ -78,6 +78,8 @@ pub(crate) enum Due {
     Grace,
     /// Our unregister has no response.
     Leaving,
+    /// Our relayed unregister may have been lost.
+    Unregister,
     /// A record has no ACK.
     Ack,
     /// A heartbeat has no ACK, or a challenge no response.
@@ -143,7 +145,11 @@ impl Link {
                 cold_path();
                 visit(grace, Due::Grace)
             }
-            State::Leaving { deadline, .. } => visit(deadline, Due::Leaving),
+            State::Leaving { deadline, .. } => {
+                cold_path();
+                visit(deadline, Due::Leaving);
+                visit(self.calls.next_unregister(), Due::Unregister);
+            }
             State::Online { .. } | State::Dropped => {}
         }
         if state.is_online() {
@@ -165,7 +171,12 @@ impl Link {
                 Due::Ack | Due::HeartbeatTimeout | Due::Heartbeat | Due::Sentinel => {
                     self.liveness.postponed(at)
                 }
-                Due::Grace | Due::Leaving | Due::Introduction | Due::Call | Due::Room => at,
+                Due::Grace
+                | Due::Leaving
+                | Due::Unregister
+                | Due::Introduction
+                | Due::Call
+                | Due::Room => at,
             };
             if let Some(at) = at
                 && next.is_none_or(|(first, _)| at < first)

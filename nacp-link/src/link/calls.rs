@@ -41,6 +41,8 @@ struct Ending {
     disconnects: Vec<Token>,
     /// Whether the app's unregister has listed the requests that it has started.
     has_listed_started: bool,
+    /// When our unregister is repeated.
+    next_unregister: Option<Instant>,
 }
 
 /// The waiter for a response.
@@ -284,6 +286,14 @@ impl Calls {
             .get_or_insert_default()
             .disconnects
             .extend(token);
+    }
+
+    pub(super) fn next_unregister(&self) -> Option<Instant> {
+        self.ending.as_ref()?.next_unregister
+    }
+
+    pub(super) fn set_next_unregister(&mut self, at: Option<Instant>) {
+        self.ending.get_or_insert_default().next_unregister = at;
     }
 
     pub(super) fn complete_disconnects(&mut self, out: &mut Out) {

@@ -1,6 +1,6 @@
 //! The unregister in both directions, with the requests that it gives back (specification, 4.5 and 4.9).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nacp_proto::{Body, MessageId, Payload};
 use nacp_queue::Rank;
@@ -10,12 +10,13 @@ use super::calls::{Call, CallKind};
 use super::state::State;
 use crate::Undelivered;
 use crate::answer::is_unavailable;
-use crate::farewell::Farewell;
+use crate::farewell::{ENVELOPE, Farewell};
 use crate::out::{self, Out};
+use crate::peer::Peer;
 use crate::report::Reason;
 
-/// The bytes of an unregister beside its payload, with the longest app ids.
-const ENVELOPE: usize = 640;
+/// A gateway may lose the unregister, and its ACK timeout ends the link without a replay.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Link {
     pub(super) fn send_unregister(&mut self, out: &mut Out) {
@@ -28,6 +29,16 @@ impl Link {
         let farewell = self.farewell(out);
         if let Some(id) = self.outbound.push_unregister(&self.cx, &farewell, out) {
             self.calls.insert(id, call);
+            self.calls
+                .set_next_unregister(self.gateway().and_then(|_| out.after(REPEAT_INTERVAL)));
+        }
+    }
+
+    /// A lost refusal needs no repeat, because the list omits its request.
+    pub(crate) fn repeat_unregister(&mut self, peer: Option<&mut Peer>, out: &mut Out) {
+        self.calls.set_next_unregister(out.after(REPEAT_INTERVAL));
+        if let Some((peer, record)) = peer.zip(self.outbound.pending_unregister()) {
+            peer.send_encoded(record.encoded.clone(), out);
         }
     }
 

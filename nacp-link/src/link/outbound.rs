@@ -179,13 +179,19 @@ impl Outbound {
             .filter_map(|record| record.submitted_at.map(|_| &record.id))
     }
 
-    /// Returns the lowest `t` of the requests that the link may still send.
-    pub(crate) fn oldest_time(&self, out: &Out) -> Option<f64> {
-        let mut records = self.records();
-        match records.find(|record| record.message_type == MessageType::Request) {
-            Some(oldest) => out::read(&oldest.encoded)?.time,
-            None => Some(out.unix_ms()),
-        }
+    /// Returns the requests that the link may still send, oldest first.
+    pub(crate) fn requests(&self) -> impl Iterator<Item = &Record> {
+        self.records()
+            .filter(|record| record.message_type == MessageType::Request && !record.is_cancelled)
+    }
+
+    /// Returns our unregister if the transport has accepted it, and the app has not acknowledged it.
+    pub(super) fn pending_unregister(&self) -> Option<&Record> {
+        let (place, record) = self
+            .outbox
+            .iter()
+            .find(|(_, it)| it.message_type == MessageType::Unregister)?;
+        (self.outbox.part(place) == Some(Part::AckPending)).then_some(record)
     }
 
     /// A new instance of the app has received nothing, so accepted records may be replayed to it.

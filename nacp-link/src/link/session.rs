@@ -1,18 +1,18 @@
 //! Who the app is, and whether it still has its side of the link (specification, section 11).
 
+mod current;
 mod early;
 mod introduction;
 mod sentinel;
 
+pub(crate) use current::CurrentRequests;
 pub(crate) use introduction::{Introduction, Stamp};
 
-use nacp_proto::{
-    AppId, Decl, Decoded, EnvelopeRef, LinkId, MessageType, Native, Payload, PeerInfo,
-};
+use nacp_proto::{AppId, Decl, LinkId, Native, Payload, PeerInfo};
 
 use super::memory::cost_of_decl;
 use crate::legacy_wire::LegacySession;
-use crate::out::{self, Out};
+use crate::out::Out;
 use crate::wire_level::WireLevel;
 use crate::{PeerId, RunningId};
 use early::Early;
@@ -33,10 +33,9 @@ pub(crate) struct Session {
     /// Advances when everything received so far is known to come from the app's present or an earlier session.
     epoch: u32,
     /// Other connections that have registered as this app. They take over unless the present one answers a challenge.
-    claims: Vec<PeerId>,
+    claims: Box<[PeerId]>,
     introduction: Introduction,
-    /// The app no longer sends a request whose `t` is lower.
-    since: f64,
+    current: CurrentRequests,
     early: Option<Box<Early>>,
     sentinel: Sentinel,
     legacy: Option<Box<LegacySession>>,
@@ -65,9 +64,9 @@ impl Session {
             displaced: None,
             generation: 0,
             epoch: 0,
-            claims: Vec::new(),
+            claims: Box::default(),
             introduction: Introduction::default(),
-            since: f64::NEG_INFINITY,
+            current: CurrentRequests::ALL,
             early: None,
             sentinel: Sentinel::default(),
             legacy: None,
@@ -90,7 +89,7 @@ impl Session {
                 Continuity::Restarted
             }
         };
-        self.since = f64::NEG_INFINITY;
+        self.current = CurrentRequests::ALL;
         self.begin_epoch();
         continuity
     }
@@ -116,22 +115,20 @@ impl Session {
         self.generation = self.generation.wrapping_add(1);
     }
 
-    pub(crate) const fn advance_since(&mut self, since: f64) {
-        self.since = self.since.max(since);
+    pub(crate) const fn current_requests(&self) -> &CurrentRequests {
+        &self.current
     }
 
-    /// Returns whether a relayed message is a late copy of a request that has ended, and may have moved (specification, 9.2.13).
-    pub(crate) fn is_late_request(&self, decoded: &Decoded) -> bool {
-        let EnvelopeRef { id, time, .. } = decoded.envelope();
-        time.is_some_and(|time| time < self.since)
-            && decoded.message_type() == Some(MessageType::Request)
-            && !out::is_aside(id)
+    pub(crate) fn read_current_requests(&mut self, response: &Payload) {
+        if self.native().is_some() {
+            self.current.read(response);
+        }
     }
 
     // ---- takeover
 
     pub(crate) fn claim(&mut self, peer: PeerId) {
-        self.claims.push(peer);
+        self.claims = [&self.claims[..], &[peer]].concat().into();
     }
 
     pub(crate) const fn is_claimed(&self) -> bool {
@@ -139,7 +136,7 @@ impl Session {
     }
 
     pub(crate) fn take_claims(&mut self) -> Vec<PeerId> {
-        std::mem::take(&mut self.claims)
+        std::mem::take(&mut self.claims).into()
     }
 
     /// Returns whether another instance has ended this session here, while the app still has it.
@@ -219,7 +216,9 @@ impl Session {
 
     /// Returns the bytes to charge.
     pub(super) fn cost(&self) -> u64 {
-        u64::from(self.decl_cost) + self.early.as_ref().map_or(0, |early| early.bytes)
+        u64::from(self.decl_cost)
+            + self.current.cost()
+            + self.early.as_ref().map_or(0, |early| early.bytes)
     }
 }
 

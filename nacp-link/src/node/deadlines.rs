@@ -39,6 +39,10 @@ impl Node {
         match due {
             Due::Grace => self.drop_link(key, Cause::GraceEnded),
             Due::Leaving => self.drop_link_and_close(key, Cause::Disconnecting, Close::Abort),
+            Due::Unregister => {
+                let peer = link.peer().and_then(|peer| self.peers.get_mut(peer));
+                link.repeat_unregister(peer.map(Box::as_mut), &mut self.out);
+            }
             Due::Ack => self.limit_passed(key, Cause::AckTimeout, is_late),
             Due::HeartbeatTimeout => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
             Due::Heartbeat => match link.liveness_mut().heartbeat_due(&self.out) {

@@ -133,7 +133,7 @@ impl Node {
             self.introduce_if_idle(from, gateway);
             return None;
         }
-        if known.is_some_and(|link| link.session().is_late_request(decoded)) {
+        if known.is_some_and(|link| link.session().current_requests().is_late(decoded)) {
             return None;
         }
         if self.config.admittance == Admittance::Ask && known.is_none() {

@@ -115,6 +115,12 @@ impl Introduction {
         self.is_unanswered = true;
     }
 
+    /// Ignores the responses to earlier ones, which may come from the predecessor of the instance that has answered this one.
+    pub(crate) fn forget_before(&mut self, answered: &MessageId) {
+        let position = self.sent.iter().position(|(id, _)| id == answered);
+        self.sent.drain(..position.unwrap_or(0));
+    }
+
     /// Returns the gateway of the latest one, until one is answered.
     pub(crate) fn unanswered_by(&self) -> Option<LinkKey> {
         let latest = self.sent.back().filter(|_| self.is_unanswered);

@@ -3,10 +3,9 @@
 use std::hint::cold_path;
 
 use super::*;
-use nacp_proto::{Decoded, RequestKind, Response, Text};
-use serde::{Deserialize, Serialize};
+use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
-use crate::legacy_wire::extend;
+use crate::link::CurrentRequests;
 
 /// The ability by which apps behind a gateway introduce themselves.
 pub(crate) const INTRODUCE: &str = "NApp.introduce";
@@ -20,12 +19,6 @@ pub(crate) struct Introduced {
     pub(crate) peer: PeerId,
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
-}
-
-/// The key of an introduction's response that tells late copies of requests from current ones.
-#[derive(Serialize, Deserialize)]
-struct Since {
-    since: f64,
 }
 
 impl Node {
@@ -146,8 +139,13 @@ impl Node {
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
             let payload = self.own_info(Some(link.session().id())).to_introduction();
-            let since = link.outbound().oldest_time(&self.out);
-            let extended = since.and_then(|since| extend(&payload, &Since { since }));
+            let relayed = self.links.get(*gateway).map_or(0, Link::max_message_bytes);
+            let (requests, max_bytes) = (
+                link.outbound().requests(),
+                relayed.min(native.max_message_bytes),
+            );
+            let extended =
+                CurrentRequests::describe(&payload, requests, self.out.unix_ms(), max_bytes);
             let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));
             self.answer_introduction(&introduced, response);
         }
@@ -198,6 +196,9 @@ impl Node {
             &response.outcome,
             PeerInfo::from_introduction(&response.payload),
         ) {
+            link.session_mut()
+                .introduction_mut()
+                .forget_before(&response.parent_id);
             // A further response matters only if the session or the route has changed.
             let is_known = info
                 .native
@@ -205,15 +206,14 @@ impl Node {
             let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
             if is_small && link.own_peer().is_none() && !is_there {
-                let since = info.native.and_then(|_| response.payload.decode().ok());
-                self.bind_by(key, gateway, info, since);
+                self.bind_by(key, gateway, info, &response.payload);
             }
         }
         true
     }
 
     /// Identifies an app from its response to our introduction.
-    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo, since: Option<Since>) {
+    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo, response: &Payload) {
         let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
             return;
         };
@@ -226,9 +226,7 @@ impl Node {
             }
         } else if let Some(link) = self.links.get_mut(key) {
             let resumed = link.identify(info, &mut self.out);
-            if let Some(Since { since }) = since {
-                link.session_mut().advance_since(since);
-            }
+            link.session_mut().read_current_requests(response);
             self.come_online_by(key, gateway, resumed);
         }
     }

@@ -1,0 +1,102 @@
+//! Tells an app's current requests from late copies of those that have ended, and may have moved (specification, 9.2.13).
+
+use nacp_proto::{Decoded, EnvelopeRef, MessageId, MessageType, Payload};
+use serde::{Deserialize, Serialize};
+
+use crate::farewell::ENVELOPE;
+use crate::legacy_wire::extend;
+use crate::out;
+use crate::record::Record;
+
+/// The app keeps the list for the whole session.
+const MAX_OPEN: usize = 256;
+/// The encoded size of one of our ids, rounded up.
+const ID_BYTES: u64 = 40;
+/// The most that a received id takes, with the longest text.
+const ID_COST: u64 = (size_of::<MessageId>() + MessageId::MAX_BYTES) as u64;
+
+/// What the app's responses to our introductions have said. Each stays true for the rest of its session.
+#[derive(Debug)]
+pub(crate) struct CurrentRequests {
+    since: f64,
+    listed: Option<Box<Listed>>,
+}
+
+/// The app no longer sends a request whose `t` is lower.
+#[derive(Serialize, Deserialize)]
+struct Since {
+    since: f64,
+}
+
+/// Of the requests whose `t` is below `until`, the app sends only those in `open`.
+#[derive(Debug, Serialize, Deserialize)]
+struct Listed {
+    until: f64,
+    open: Vec<MessageId>,
+}
+
+impl CurrentRequests {
+    pub(super) const ALL: Self = Self {
+        since: f64::NEG_INFINITY,
+        listed: None,
+    };
+
+    /// Adds the requests of an outbox to the response to an introduction, whose message may have `max_bytes`.
+    pub(crate) fn describe<'a>(
+        response: &Payload,
+        requests: impl Iterator<Item = &'a Record>,
+        now: f64,
+        max_bytes: u64,
+    ) -> Option<Payload> {
+        let time_of =
+            |request: Option<&Record>| request.map_or(Some(now), |it| out::read(&it.encoded)?.time);
+        let mut requests = requests.peekable();
+        let since = time_of(requests.peek().copied())?;
+        let response = extend(response, &Since { since })?;
+        let room = max_bytes.saturating_sub((response.len() + ENVELOPE) as u64);
+        let count = (room / ID_BYTES).min(MAX_OPEN as u64) as usize;
+        let open: Vec<_> = requests
+            .by_ref()
+            .take(count)
+            .map(|it| it.id.clone())
+            .collect();
+        if open.is_empty() {
+            return Some(response);
+        }
+        let until = time_of(requests.next())?;
+        extend(&response, &Listed { until, open })
+    }
+
+    pub(super) fn read(&mut self, response: &Payload) {
+        if let Ok(Since { since }) = response.decode() {
+            self.since = self.since.max(since);
+        }
+        if let Ok(listed) = response.decode::<Listed>()
+            && listed.open.len() <= MAX_OPEN
+            && self
+                .listed
+                .as_ref()
+                .is_none_or(|it| it.until < listed.until)
+        {
+            self.listed = Some(Box::new(listed));
+        }
+    }
+
+    pub(crate) fn is_late(&self, decoded: &Decoded) -> bool {
+        let EnvelopeRef { id, time, .. } = decoded.envelope();
+        let is_unlisted = |time| {
+            self.listed
+                .as_ref()
+                .is_some_and(|it| time < it.until && !it.open.contains(id))
+        };
+        time.is_some_and(|time| time < self.since || is_unlisted(time))
+            && decoded.message_type() == Some(MessageType::Request)
+            && !out::is_aside(id)
+    }
+
+    pub(super) fn cost(&self) -> u64 {
+        self.listed
+            .as_ref()
+            .map_or(0, |it| it.open.len() as u64 * ID_COST)
+    }
+}
