@@ -50,6 +50,10 @@ impl Caller {
             return self.settle(io, id, settlement, was_sent);
         };
         call.signals.take_back(io);
+        if call.state == State::Accepted {
+            // The worker has given the job up, so a join would find it expired.
+            call.holder = None;
+        }
         let is_first = call.first.as_ref() == call.request.as_ref().map(|(id, _)| id);
         if call.abort.is_some() && !call.has_key() {
             self.finish(io, id, Outcome::local_error(failure::aborted()));
@@ -57,7 +61,6 @@ impl Caller {
             if let Some((request, _)) = call.request.take() {
                 call.void(&request);
             }
-            call.holder = None;
             self.hold(io, id, settlement);
         } else {
             let is_given_back = settlement.undelivered() == Some(Undelivered::PeerGone);
@@ -84,8 +87,8 @@ impl Call {
         // A worker without a store accepts a keyed job, and still refuses it if it drains before the start.
         let is_queued =
             self.state == State::Accepted && self.status.place.is_some() && !self.status.is_stored;
-        let is_sent = self.state == State::Sent;
-        ((self.is_holdable && (is_sent || is_queued)) || (self.is_dispatched && is_sent))
+        (self.is_holdable || self.is_dispatched)
+            && (self.state == State::Sent || is_queued)
             && !self.is_pinned
             && self.signals.is_complete()
     }
