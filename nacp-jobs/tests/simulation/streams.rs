@@ -3,6 +3,7 @@
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
 //! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`] and [`violations`] are
 //! directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some of them hostile.
+//! [`restarts`] runs other programs on the same network.
 
 mod coverage;
 mod crowd;
@@ -14,6 +15,7 @@ mod network;
 mod openings;
 mod oracle;
 mod record;
+mod restarts;
 mod scenario;
 mod silence;
 mod violations;

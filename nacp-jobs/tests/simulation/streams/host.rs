@@ -110,6 +110,10 @@ impl Host {
         for target in targets.filter(|target| *target != index) {
             env.wake(1, index, Input::Dial(target));
         }
+        Self::of(index, endpoint)
+    }
+
+    pub(super) fn of(index: usize, endpoint: Endpoint) -> Self {
         Self {
             index,
             endpoint,
@@ -210,6 +214,11 @@ impl Host {
                 Some(effect) => self.apply(env, effect),
             }
         }
+        self.rest(env);
+    }
+
+    /// Follows the last effect.
+    pub(super) fn rest(&mut self, env: &Env) {
         let node = self.endpoint.node_mut();
         assert!(node.poll_transmit().is_none(), "a transmit is left behind");
         oracle::check_memory(node);

@@ -16,6 +16,22 @@ pub(super) struct Network {
     /// The ends of a connection are `2n`, which dialled, and `2n + 1`.
     sockets: Vec<Socket>,
     down_until: [u64; NAMES.len()],
+    /// The longest delay of a late message, if that exceeds ten latencies.
+    pub(super) lateness: u64,
+    /// Collects what is sent, if it is set.
+    pub(super) tap: Option<Vec<Tapped>>,
+}
+
+pub(super) struct Tapped {
+    pub(super) to: usize,
+    pub(super) bytes: Bytes,
+    pub(super) has_mishap: bool,
+}
+
+impl Network {
+    pub(super) fn is_open(&self, socket: usize) -> bool {
+        !self.sockets[socket].is_broken
+    }
 }
 
 #[derive(Default)]
@@ -63,7 +79,8 @@ impl Env {
 
     fn send(&mut self, from: usize, bytes: &Bytes) {
         let delay = self.travel(from, bytes.len());
-        let late = delay + self.rng.range(1..=10 * self.setup.latency);
+        let lateness = self.network.lateness.max(10 * self.setup.latency);
+        let late = delay + self.rng.range(1..=lateness);
         let is_exposed = self.network.sockets[from].host == GATEWAY && self.at < MISHAPS_UNTIL;
         let mishap = self
             .setup
@@ -80,6 +97,13 @@ impl Env {
             }
             _ => &[delay],
         };
+        if let Some(tap) = &mut self.network.tap {
+            tap.push(Tapped {
+                to: self.network.sockets[from ^ 1].host,
+                bytes: bytes.clone(),
+                has_mishap: delays != [delay],
+            });
+        }
         for delay in delays {
             let to = from ^ 1;
             self.wake(

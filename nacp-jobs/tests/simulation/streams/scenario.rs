@@ -4,7 +4,7 @@ use nacp_link::OverflowPolicy;
 
 use crate::rng::Rng;
 
-pub(super) const NAMES: [&str; 4] = ["a", "b", "c", "gateway"];
+pub(super) const NAMES: [&str; 6] = ["a", "b", "c", "gateway", "s1", "s2"];
 pub(super) const GATEWAY: usize = 3;
 /// The apps have connected by then.
 const START: u64 = 500;

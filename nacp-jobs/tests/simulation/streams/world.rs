@@ -31,7 +31,7 @@ pub(super) struct Env {
     pub(super) are_stalls_over: bool,
     /// When each host first saw a link go offline.
     pub(super) first_offline: [Option<u64>; NAMES.len()],
-    inputs: BTreeMap<(u64, u64), (usize, Input)>,
+    pub(super) inputs: BTreeMap<(u64, u64), (usize, Input)>,
     steps: u64,
     is_traced: bool,
 }
@@ -44,21 +44,8 @@ impl World {
         Self::of(setup, rng, is_traced)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
     pub(super) fn of(setup: Setup, rng: Rng, is_traced: bool) -> Self {
-        let mut env = Env {
-            setup,
-            jobs: Vec::new(),
-            network: Network::default(),
-            rng,
-            at: 0,
-            epoch: Instant::now(),
-            are_stalls_over: false,
-            first_offline: [None; NAMES.len()],
-            inputs: BTreeMap::new(),
-            steps: 0,
-            is_traced,
-        };
+        let mut env = Env::new(setup, rng, is_traced);
         env.trace(0, format_args!("{setup:?}"));
         for job in 0..setup.jobs {
             let record = Record::new(&mut env.rng, &setup);
@@ -146,6 +133,23 @@ impl World {
 }
 
 impl Env {
+    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
+    pub(super) fn new(setup: Setup, rng: Rng, is_traced: bool) -> Self {
+        Self {
+            setup,
+            jobs: Vec::new(),
+            network: Network::default(),
+            rng,
+            at: 0,
+            epoch: Instant::now(),
+            are_stalls_over: false,
+            first_offline: [None; NAMES.len()],
+            inputs: BTreeMap::new(),
+            steps: 0,
+            is_traced,
+        }
+    }
+
     pub(super) fn now(&self) -> Instant {
         self.epoch + Duration::from_millis(self.at)
     }
@@ -167,7 +171,7 @@ impl Env {
         }
     }
 
-    fn has_read_due(&self, host: usize) -> bool {
+    pub(super) fn has_read_due(&self, host: usize) -> bool {
         matches!(self.inputs.first_key_value(), Some(((at, _), (to, Input::Read(..)))) if (*at, *to) == (self.at, host))
     }
 

@@ -1,0 +1,57 @@
+//! Simulation of clients that hold their requests while servers restart (specification, 4.9, 9.2.13, 12.4 and 18).
+//!
+//! A seed gives a [`plan`], which the [`world`] runs. Each [`process`] is a [`client`], a [`server`] or the gateway. They fill in
+//! the [`record`] of each request, which the [`oracle`] checks.
+
+mod client;
+mod oracle;
+mod plan;
+mod process;
+mod record;
+mod server;
+mod world;
+
+use std::collections::BTreeMap;
+
+use crate::{DEFAULT_SEEDS, report, rule, variable, violation_of};
+use oracle::Counts;
+use world::World;
+
+/// Later seeds that have found a bug, or reach a rare exemption.
+const RARE_SEEDS: [u64; 2] = [683, 687];
+
+#[test]
+fn every_seed_keeps_its_requests_across_restarts() {
+    let mut counts = Counts::default();
+    if let Some(seed) = variable("NACP_SIM_SEED") {
+        return World::new(seed, true).run(&mut counts);
+    }
+    let first = variable("NACP_SIM_FIRST").unwrap_or(0);
+    let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let mut failures = BTreeMap::<_, Vec<_>>::new();
+    for seed in (first..first + count).chain(RARE_SEEDS) {
+        if let Some(violation) = violation_of(|| World::new(seed, false).run(&mut counts)) {
+            failures
+                .entry(rule(&violation).to_owned())
+                .or_default()
+                .push(seed);
+        }
+    }
+    println!("{counts:#?}");
+    report(&failures);
+    if count >= DEFAULT_SEEDS {
+        counts.check();
+    }
+}
+
+#[test]
+fn a_seed_determines_its_records() {
+    for seed in 0..5 {
+        let [first, second] = [seed; 2].map(|seed| {
+            let mut world = World::new(seed, false);
+            world.run(&mut Counts::default());
+            format!("{:?}", world.scene.records)
+        });
+        assert_eq!(first, second, "seed {seed}");
+    }
+}

@@ -1,0 +1,188 @@
+//! The driver of one endpoint, from its start to its exit.
+
+use std::task::Poll;
+use std::time::Duration;
+
+use nacp_jobs::{Effect, Endpoint, HoldId, StreamOwner, Streaming};
+use nacp_link::{Config, Event, Node};
+use nacp_proto::{Decl, Entry, Payload};
+
+use super::client::Client;
+use super::plan::{Action, Kind};
+use super::server::Server;
+use super::world::Scene;
+use crate::streams::host::{Host, Input, app_id};
+use crate::streams::scenario::{GATEWAY, NAMES};
+use crate::streams::world::Env;
+
+pub(super) struct Process {
+    pub(super) host: Host,
+    pub(super) boot: u64,
+    pub(super) client: Client,
+    pub(super) server: Server,
+}
+
+fn endpoint(scene: &mut Scene, index: usize) -> Endpoint {
+    let (now, env) = (scene.env.now(), &mut scene.env);
+    let mut config = Config::new(app_id(index))
+        .is_gateway(index == GATEWAY)
+        .ack_timeout(Duration::from_millis(2500))
+        .heartbeat_interval(Some(Duration::from_secs(20)))
+        .reconnect_grace(Duration::from_millis(scene.cluster.grace));
+    let jobs = [Kind::Job, Kind::Single, Kind::Stream];
+    let entry = |kind: Kind| Entry {
+        name: kind.name().into(),
+        at_most: (kind == Kind::Single).then_some(1),
+        ..Entry::default()
+    };
+    if index > GATEWAY {
+        config = config.decl(Decl {
+            events: jobs.map(entry).into(),
+            abilities: vec![entry(Kind::Call)],
+        });
+    }
+    // No rule may rely on the clocks of two processes agreeing.
+    let unix = env.at + env.rng.range(0..=60_000);
+    let mut node = Node::new(config, now, unix as f64, env.rng.bytes()).unwrap();
+    if !env.rng.one_in(4) {
+        node.enable_fast_path();
+    }
+    let mut endpoint = Endpoint::new(
+        node,
+        nacp_jobs::Config::default(),
+        now,
+        Duration::from_millis(unix),
+    );
+    for kind in jobs.into_iter().filter(|_| index > GATEWAY) {
+        let handler =
+            endpoint.add_handler(now, kind.name().into(), (kind == Kind::Single).then_some(1));
+        if kind == Kind::Stream {
+            endpoint.set_streaming(handler, Streaming::Input);
+        }
+    }
+    endpoint
+}
+
+impl Process {
+    pub(super) fn new(scene: &mut Scene, index: usize) -> Self {
+        let mut endpoint = endpoint(scene, index);
+        scene.instances[index] = Some(endpoint.node().instance());
+        let targets = match scene.env.setup.has_gateway {
+            true if index != GATEWAY => GATEWAY..GATEWAY + 1,
+            false if index < GATEWAY => scene.cluster.servers.clone(),
+            _ => 0..0,
+        };
+        for target in targets {
+            scene.env.wake(1, index, Input::Dial(target));
+            endpoint.hold(
+                scene.env.now(),
+                HoldId(target as u64),
+                Some(&app_id(target)),
+            );
+        }
+        Self {
+            host: Host::of(index, endpoint),
+            boot: scene.env.at,
+            client: Client::default(),
+            server: Server::default(),
+        }
+    }
+
+    const fn is_client(&self) -> bool {
+        self.host.index < GATEWAY
+    }
+
+    pub(super) fn act(&mut self, scene: &mut Scene, action: Action) {
+        match action {
+            Action::Boot => {}
+            Action::Cut(time) => self.cut(scene, time),
+            Action::Stop { how, downtime } => self.stop(scene, how, downtime),
+            Action::DrainLimit => self.end_drain_early(scene),
+            Action::Return(number) => self.finish_work(scene, number),
+            Action::Emit => self.emit(scene),
+            Action::Send(index) => self.send(scene, index),
+            Action::Signal(index) => self.signal(scene, index),
+            Action::Abort(index) => self.abort(scene, index),
+            Action::Release(index) => self.release(scene, index),
+        }
+    }
+
+    pub(super) fn cut(&self, scene: &mut Scene, time: u64) {
+        scene.env.cut(self.host.index, time);
+        for other in 0..NAMES.len() {
+            scene.disturb(self.host.index, other, time);
+        }
+    }
+
+    pub(super) fn handle(&mut self, scene: &mut Scene, input: Input) {
+        match &input {
+            Input::Dial(_) if self.server.is_terminating() => return,
+            Input::Read(socket, bytes) if scene.env.network.is_open(*socket) => {
+                if self.is_client() {
+                    self.note_response(scene, bytes);
+                } else if scene.has_mishaps && self.host.index != GATEWAY {
+                    self.note_arrival(scene, bytes);
+                }
+            }
+            _ => {}
+        }
+        self.host.handle(&mut scene.env, input);
+    }
+
+    pub(super) fn drive(&mut self, scene: &mut Scene) {
+        loop {
+            scene.env.step();
+            self.host.transmit(&mut scene.env);
+            match self.host.endpoint.poll_effect(scene.env.now()) {
+                None => break,
+                Some(Effect::Transmit) => {}
+                Some(Effect::Node(Event::Dial(dial))) => self.host.connect(&mut scene.env, dial),
+                Some(effect) => {
+                    scene.env.trace(self.host.index, format_args!("{effect:?}"));
+                    if self.is_client() {
+                        self.observe(scene, effect);
+                    } else {
+                        self.serve(scene, effect);
+                    }
+                }
+            }
+        }
+        // After the effects, so that what is first sent to a new session does not count for the old one.
+        for tapped in scene.env.network.tap.replace(Vec::new()).unwrap() {
+            scene.note_sent(self.host.index, &tapped);
+        }
+        self.host.rest(&scene.env);
+    }
+
+    /// Reads what has arrived. Returns whether the stream has ended.
+    pub(super) fn read_items(
+        &mut self,
+        env: &Env,
+        owner: StreamOwner,
+        read: &mut Vec<u32>,
+    ) -> bool {
+        loop {
+            match self.host.endpoint.poll_items(env.now(), owner) {
+                Poll::Ready(Ok(Some(items))) => {
+                    read.extend(items.map(|it| it.unwrap().decode::<u32>().unwrap()))
+                }
+                poll => return poll.is_ready(),
+            }
+        }
+    }
+
+    /// Writes a whole stream, unless it has failed. Returns `false` if it must wait.
+    pub(super) fn write_items(&mut self, env: &Env, owner: StreamOwner, items: &[u32]) -> bool {
+        let endpoint = &mut self.host.endpoint;
+        let poll = endpoint.poll_writable(env.now(), owner);
+        if poll == Poll::Ready(Ok(())) {
+            for item in items {
+                endpoint
+                    .write_item(owner, &Payload::new(item).unwrap())
+                    .unwrap();
+            }
+            drop(endpoint.poll_close(env.now(), owner));
+        }
+        poll.is_ready()
+    }
+}
