@@ -140,7 +140,7 @@ macro_rules! common {
             /// [terminate](NApp::terminate), and returns at once if it already has.
             ///
             /// The handler is not interrupted. An endless stream or a long poll uses this to return early, so that a drain
-            /// does not wait for its limit.
+            /// does not wait for its limit. From then on, its streams fail if the caller has been offline for 15 s.
             ///
             /// # Cancel safety
             ///

@@ -90,6 +90,7 @@ pub(crate) enum Timer {
     Hub(HubTimer),
     StreamStop(StreamOwner),
     StreamMemory,
+    StreamDrain(RunId),
     StreamPause(AppId),
     /// A held request expires.
     Held(Token),

@@ -243,3 +243,27 @@ async fn the_restart_of_a_gateway_repeats_no_keyed_job() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_request_waits_the_failover_delay_for_a_server_that_is_reconnecting() {
+    let site = Site::default();
+    let _servers = site.servers("ab").await;
+    let lab = LabClient::any(&site.client("client", "ab").await).with_header("refuse", "a");
+    assert_eq!(lab.name().await, Ok('b'));
+    let outage = async {
+        site.network.isolate("b");
+        sleep(Duration::from_millis(500)).await;
+        site.network.heal("b");
+    };
+    let call = async || {
+        sleep(Duration::from_millis(1)).await;
+        lab.name().await
+    };
+    assert_eq!(tokio::join!(outage, call()).1, Ok('b'));
+
+    sleep(secs(60)).await;
+    site.network.isolate("b");
+    let start = Instant::now();
+    assert_eq!(call().await.unwrap_err().to_string(), "refused: no tenant");
+    assert_eq!(start.elapsed().as_secs(), 3);
+}

@@ -105,3 +105,14 @@ async fn every_kind_of_shutdown_completes_earlier_and_later_waits() {
         timeout(LIMIT, ctx.draining()).await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_output_for_a_caller_that_stays_offline_holds_up_a_drain_for_15_s() {
+    let (server, client) = pair(NApp::builder("server").handlers(Endless.into_handlers())).await;
+    let mut items = FeedClient::new(&client, "server").follow();
+    assert_eq!(items.recv().await, Ok(Some(0)));
+    client.terminate_now();
+    let start = Instant::now();
+    server.drain(LIMIT).await;
+    assert_eq!(start.elapsed().as_secs(), 15);
+}

@@ -144,6 +144,10 @@ impl Endpoint {
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),
             Timer::StreamStop(owner) => self.streams(self.io.now).handle_stop_due(owner),
+            Timer::StreamDrain(run) => {
+                self.has_stream_work = true;
+                self.streams.handle_drain_due(io, run);
+            }
             Timer::StreamMemory => {
                 self.has_stream_work = true;
                 self.streams.handle_memory_due(io);

@@ -33,6 +33,13 @@ impl Endpoint {
         self.streams(now).open_output(run);
     }
 
+    /// Reports that a handler has learned of a drain. Its streams then fail once its caller has been offline for 15 s, instead of
+    /// holding up the drain.
+    pub fn handle_drain_noticed(&mut self, now: Instant, run: RunId) {
+        self.streams(now);
+        self.streams.handle_drain_noticed(&mut self.io, run);
+    }
+
     /// Polls for room for one item. It is a pause point for a handler.
     pub fn poll_writable(
         &mut self,

@@ -60,6 +60,7 @@ pub(super) struct Serving {
     pub(super) answer: Option<Box<Answer>>,
     /// Whether the driver waits to learn if the handler's success stands.
     pub(super) awaits_success: bool,
+    pub(super) has_noticed_drain: bool,
 }
 
 impl Serving {

@@ -1,6 +1,7 @@
 //! Begins and ends streams with their jobs (specification, 17.1 and 17.5).
 
 use std::task::Poll;
+use std::time::Duration;
 
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Signal, Text};
@@ -14,8 +15,11 @@ use super::{Command, Streams};
 use crate::effect::{Effect, Start};
 use crate::failure::Failure;
 use crate::ids::{CallId, RunId, StreamOwner};
-use crate::io::Io;
+use crate::io::{Io, Timer};
 use crate::wire::{MAX_NUMBER, Opening};
+
+/// How often a stream that ends for a drain checks on its caller.
+const DRAIN_CHECK: Duration = Duration::from_secs(1);
 
 impl Streams {
     /// Chooses the id and the first grant of a call. Without a worker there is no account yet, so the grant is the smallest.
@@ -142,6 +146,31 @@ impl Streams {
             serving.has_writer &= answer.result().is_some();
             serving.answer = Some(Box::new(answer));
         }
+    }
+
+    pub(crate) fn handle_drain_noticed(&mut self, io: &mut Io, run: RunId) {
+        let entry = self.entries.change(StreamOwner::Run(run));
+        if let Some(serving) = entry.and_then(Entry::serving)
+            && !std::mem::replace(&mut serving.has_noticed_drain, true)
+        {
+            self.handle_drain_due(io, run);
+        }
+    }
+
+    pub(crate) fn handle_drain_due(&mut self, io: &mut Io, run: RunId) {
+        let Some(entry) = self.entries.change(StreamOwner::Run(run)) else {
+            return;
+        };
+        if !io.node.is_long_offline(io.now, &entry.app) {
+            return io.wake_after(DRAIN_CHECK, Timer::StreamDrain(run));
+        }
+        entry.pair.disconnect();
+        let failure = StreamFailure::Undelivered(Undelivered::PeerGone);
+        self.fail(
+            StreamOwner::Run(run),
+            failure,
+            "the caller was offline during a drain",
+        );
     }
 
     pub(crate) fn handle_part_settled(&mut self, run: RunId, failure: Option<Undelivered>) {

@@ -43,6 +43,12 @@ impl Node {
         self.check_delivery();
     }
 
+    /// Returns whether an app has been offline for too long for a drain to wait for it.
+    pub fn is_long_offline(&self, now: Instant, app: &AppId) -> bool {
+        let since = self.links.of(app).and_then(Link::offline_since);
+        since.is_some_and(|since| since + SHORT_OUTAGE <= now)
+    }
+
     #[cold]
     pub(super) fn check_delivery(&mut self) {
         let Some(delivery) = &mut self.delivery else {

@@ -152,6 +152,10 @@ impl Invocation {
         loop {
             let changed = self.driver.calls_changed.notified();
             if self.driver.is_draining.load(Ordering::SeqCst) {
+                if let Ok(run) = self.job() {
+                    self.driver
+                        .drive(|state, now| state.endpoint.handle_drain_noticed(now, run));
+                }
                 return cooperate().await;
             }
             changed.await;

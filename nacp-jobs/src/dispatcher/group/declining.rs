@@ -18,16 +18,16 @@ impl Group {
         Position::Remaining(remaining.map(|(app, _)| app.clone()).collect())
     }
 
-    /// Fails a waiting task if no worker is left to ask. One that is only unavailable may still take it.
+    /// Fails a waiting task if no worker is left to ask. One that is only unavailable, or is reconnecting, may still take it.
     pub(super) fn fail_if_declined(&mut self, cx: &mut Context<'_>, id: CallId) {
         let Some(task) = self.tasks.get(&id).filter(|task| task.is_failing()) else {
             return;
         };
-        let mut reachable = self
+        let mut awaited = self
             .workers
             .iter()
-            .filter(|(_, worker)| worker.offers && worker.presence == Presence::Reachable);
-        if reachable.all(|(app, _)| task.attempts.has(app, Attempt::Declined))
+            .filter(|(_, worker)| worker.offers && worker.presence != Presence::Expired);
+        if awaited.all(|(app, _)| task.attempts.has(app, Attempt::Declined))
             && let Some(refusal) = task.attempts.refusal()
         {
             self.fail(cx, id, Outcome::local_error(refusal.clone()));
