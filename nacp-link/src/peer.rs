@@ -73,6 +73,8 @@ pub(crate) struct Applicant {
     pub(crate) is_our_gateway: bool,
     /// Whether the policy denies it the link of an earlier instance.
     pub(crate) starts_fresh: bool,
+    /// Whether its terms are newer than the decision that is pending.
+    pub(crate) is_revised: bool,
     pub(crate) terms: Terms,
 }
 
@@ -86,6 +88,7 @@ impl Applicant {
             asked: None,
             is_our_gateway: false,
             starts_fresh: false,
+            is_revised: false,
             terms: Terms::default(),
         }
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use nacp::auth::Admission;
 use nacp::connection::MemoryTransport;
 use nacp::middleware::Incoming;
-use nacp::{AbilityContext, Builder, HandlerError, JobContext, NApp};
+use nacp::{AbilityContext, Builder, HandlerError, JobContext, NApp, RequestError, Undelivered};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -128,4 +128,25 @@ async fn the_destructor_of_a_value_may_use_the_app() {
     policy.set(Admission::refuse());
     client.terminate().await;
     assert_eq!(links.recv().await, Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_held_requests_nor_keyed_jobs_pass_to_another_principal() {
+    let (server, _client, policy) = start(NApp::builder("server")).await;
+    server.connect("gateway@absent").forever().unwrap();
+    policy.set(user("ann").expires_at(UNIX_EPOCH));
+    server.revise_policy().await;
+    let call = tokio::spawn(server.request::<()>("client", "show", "private"));
+    let mut job = server
+        .run("client", "show", "private")
+        .key("k")
+        .await
+        .unwrap();
+    sleep(secs(1)).await;
+    policy.set(user("bob"));
+    let gone = Err(RequestError::Gone(Undelivered::PeerGone));
+    assert_eq!(
+        [call.await.unwrap(), job.response().await],
+        [gone.clone(), gone]
+    );
 }

@@ -32,6 +32,9 @@ pub(crate) trait CallerInputs: Send + Sync {
 
     fn handle_link(&mut self, io: &mut Io, app: &AppId);
 
+    /// Ends the calls that name an app, because its name has passed to another principal.
+    fn handle_replaced(&mut self, io: &mut Io, app: &AppId);
+
     fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>);
 
     fn handle_part(&mut self, io: &mut Io, id: CallId, payload: Payload, receipt: RunningId);
@@ -144,6 +147,19 @@ impl CallerInputs for Caller {
             }
         }
         self.handle_room(app);
+    }
+
+    fn handle_replaced(&mut self, io: &mut Io, app: &AppId) {
+        for id in self
+            .routes
+            .get(app)
+            .map(|route| route.calls.clone())
+            .unwrap_or_default()
+        {
+            if self.calls.get(&id).is_some_and(|call| !call.is_dispatched) {
+                self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone));
+            }
+        }
     }
 
     fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>) {

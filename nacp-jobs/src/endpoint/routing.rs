@@ -289,6 +289,11 @@ impl Endpoint {
     }
 
     fn handle_link(&mut self, change: &LinkChange) {
+        if change.cause == Cause::PrincipalChanged {
+            // What was meant for one user must not be sent again to the next.
+            self.with_holder(|it, io| it.disconnect(io, &change.app));
+            self.with_caller(|it, io| it.handle_replaced(io, &change.app));
+        }
         self.with_worker(|worker, io| worker.handle_link(io, &change.app, change.state));
         self.with_caller(|it, io| it.handle_link(io, &change.app));
         self.with_holder(|it, io| it.handle_link(io, &change.app));

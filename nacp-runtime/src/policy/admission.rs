@@ -45,7 +45,7 @@ impl Admission {
     ///
     /// Calls, jobs and streams continue if it is admitted again within the grace period. As on any reconnect, events in transit
     /// can be lost. If the time has passed before the app is online, it is asked to retry later. An app behind a gateway is
-    /// never disconnected.
+    /// never disconnected. `revise_policy` asks again, so pass what remains of the credential's lifetime.
     pub fn expires_in(mut self, lifetime: Duration) -> Self {
         self.terms.expiry = now().checked_add(lifetime);
         self

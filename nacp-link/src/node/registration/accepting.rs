@@ -186,7 +186,9 @@ impl Node {
                 let known = self.peers.get_mut(peer);
                 if let Some(applicant) = known.and_then(|peer| peer.applicant_mut()) {
                     applicant.asked = None;
-                    applicant.terms = terms;
+                    if !applicant.is_revised {
+                        applicant.terms = terms;
+                    }
                     applicant.is_our_gateway = verdict == Verdict::AdmitAsGateway;
                     applicant.starts_fresh = verdict == Verdict::AdmitAnew;
                 }

@@ -33,7 +33,7 @@ impl Node {
             return true;
         };
         if let Some(applicant) = known.applicant_mut() {
-            applicant.terms = terms;
+            (applicant.terms, applicant.is_revised) = (terms, true);
         } else if let Stage::Bound(key) = *known.stage() {
             known.set_limit(terms.expiry, &mut self.out);
             if self.is_other_principal(key, &terms) {
