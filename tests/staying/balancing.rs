@@ -24,11 +24,11 @@ trait Lab {
 }
 
 impl Lab for char {
-    async fn name(&self) -> Out<char> {
+    async fn name(&self) -> Out<Self> {
         Ok(*self)
     }
 
-    async fn work(&self, _: JobContext, seconds: u64) -> Out<char> {
+    async fn work(&self, _: JobContext, seconds: u64) -> Out<Self> {
         sleep(secs(seconds)).await;
         Ok(*self)
     }

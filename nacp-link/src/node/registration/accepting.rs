@@ -203,10 +203,10 @@ impl Node {
             Some(Pending::Introduction(introduced)) if verdict == Verdict::Refuse => {
                 self.introducer_refused(introduced)
             }
+            Some(Pending::Responder(key, _))
+                if verdict == Verdict::Refuse && self.has_terms(key) => {}
             Some(Pending::Responder(key, via)) if verdict == Verdict::Refuse => {
-                if !self.has_terms(key) {
-                    self.responder_admitted(key, via, &Terms::default());
-                }
+                self.responder_admitted(key, via, &Terms::default())
             }
             // The introduction is retried.
             Some(Pending::Introduction(_) | Pending::Responder(..)) if is_deferred => {}
