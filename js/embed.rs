@@ -48,6 +48,7 @@ modules! {
     "src/jobs/streamrun.js",
     "src/jobs/submission.js",
     "src/link/calls.js",
+    "src/link/current.js",
     "src/link/delivery.js",
     "src/link/holder.js",
     "src/link/link.js",

@@ -88,8 +88,8 @@ export class Wire {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  say(type, { id = crypto.randomUUID(), meta = {}, payload = {} } = {}) {
-    const message = { v: { major: 2, minor: 1 }, type, id, from: this.name, to: this.to, t: 0, meta, payload };
+  say(type, { id = crypto.randomUUID(), t = 0, meta = {}, payload = {} } = {}) {
+    const message = { v: { major: 2, minor: 1 }, type, id, from: this.name, to: this.to, t, meta, payload };
     for (const frame of frames(encode(message), 1 << 20)) this.onframe?.(frame);
     return id;
   }

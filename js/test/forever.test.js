@@ -244,7 +244,7 @@ for (const [whyNotOk, delays] of [["no-route", [100, 200, 400, 800, 1600, 3200, 
   });
 }
 
-test("`since` is the date of the oldest queued message, and a request before the peer's is only acknowledged", async (t) => {
+test("`since` is the date of the oldest queued request, and a request before the peer's is only acknowledged", async (t) => {
   let now = 5000;
   t.mock.method(Date, "now", () => now);
   const handled = [];
@@ -388,3 +388,29 @@ test("10.1.5: a call outlasts expired admissions without a warning", async (t) =
   wire.answer({ id }, 7);
   assert.deepEqual([await call, warnings], [7, []]);
 });
+
+for (const isDrain of [false, true]) {
+  test(`18.2: a resubmitted job that is queued at a ${isDrain ? "drain" : "termination"} moves with its unread signals`, async (t) => {
+    const { link, up, advance } = await client(t);
+    const [first, job] = [await up(), link.run("work", 0, { key: "k" })];
+    const accept = (wire, place, input) => {
+      ack(wire, job.id);
+      request(wire, "NApp.state", { isAccepted: true, place }, { parentId: job.id });
+      watch(job.signal(input));
+      for (const { id } of ofType(wire, "signal")) ack(wire, id);
+    };
+    accept(first, undefined, "read");
+    goodbye(first, job);
+    const second = await up("2");
+    accept(second, 1, "unread");
+    if (isDrain) {
+      refuse(second, job);
+      await advance(1000);
+      assert.deepEqual(values(requestsTo(second, "NApp.resubmit")).map(([{ mode }]) => mode), ["reattach", "reattach"]);
+    }
+    goodbye(second);
+    const third = await up("3");
+    accept(third, undefined, "new");
+    assert.deepEqual(values(ofType(third, "signal")), ["unread", "new"]);
+  });
+}

@@ -292,3 +292,97 @@ test("an introduction is dated after the last one when the clock is set back", a
   await advance(1000);
   assert.deepEqual(introductions(wire).map((message) => message.t), [5000, 5001]);
 });
+
+for (const [until, end] of [["it is acknowledged", ack], ["the link is dropped", (wire) => wire.cut()]]) {
+  test(`4.9.6: a relayed unregister is repeated every second until ${until}`, async (t) => {
+    const { wire, reach, advance } = await setUp(t);
+    const link = await reach();
+    wire.answer = () => {};
+    link.disconnect();
+    const [first] = ofType(wire, "unregister");
+    for (const [time, count] of [[999, 1], [1, 2], [1000, 3]]) {
+      await advance(time);
+      assert.deepEqual(ofType(wire, "unregister"), Array(count).fill(first));
+    }
+    end(wire, first.id);
+    await advance(1000);
+    assert.equal(ofType(wire, "unregister").length, 3);
+  });
+}
+
+test("4.9.6: an unregister is not repeated to a foreign app, or on a direct link", async (t) => {
+  const { app, wire, reach, advance } = await setUp(t);
+  const link = await reach({});
+  wire.answer = () => {};
+  for (const leaving of [link, app.links.get("gateway")]) leaving.disconnect();
+  await advance(1000);
+  assert.deepEqual(ofType(wire, "unregister").map(({ to }) => to), ["peer", "gateway"]);
+});
+
+test("9.2.3: a predecessor's response to an earlier introduction is ignored", async (t) => {
+  const { app, wire, advance } = await setUp(t);
+  const reaching = app.reach("peer");
+  await advance(1000);
+  const [earlier, later] = introductions(wire);
+  wire.answer(later, native("2", { instance: "2" }));
+  wire.answer(earlier, native("1"));
+  assert.equal((await reaching).peer.instance, "2");
+});
+
+async function currentRequests(wire, info = native("1")) {
+  const { since, open, until } = (await responseTo(wire, request(wire, "NApp.introduce", info))).payload;
+  return { since, open, until };
+}
+
+test("9.2.13: only the requests that may be sent again are described", async (t) => {
+  let now = 1000;
+  t.mock.method(Date, "now", () => now);
+  const { wire, reach } = await setUp(t);
+  const [link, controller] = [await reach(), new AbortController()];
+  await responseTo(wire, request(wire, "note"));
+  now = 2000;
+  assert.deepEqual(await currentRequests(wire), { since: 2000, open: undefined, until: undefined });
+  for (const signal of [controller.signal, undefined, undefined, undefined]) {
+    watch(link.request("work", 0, { signal }));
+    now += 1;
+  }
+  const ids = requestsTo(wire, "work").map(({ id }) => id);
+  wire.answer({ id: ids[2] });
+  await currentRequests(wire, native("2"));
+  controller.abort();
+  assert.deepEqual(await currentRequests(wire), { since: 2001, open: [ids[1], ids[3]], until: 2004 });
+});
+
+for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 26], [800, 0]]) {
+  test(`9.2.13: a response of up to ${maxMessageBytes} bytes lists ${count} requests`, async (t) => {
+    let now = 0;
+    t.mock.method(Date, "now", () => now);
+    const { wire, reach } = await setUp(t);
+    const link = await reach();
+    for (now of range(300)) watch(link.request("work"));
+    const ids = requestsTo(wire, "work").slice(0, count).map(({ id }) => id);
+    const { open, until } = await currentRequests(wire, native("2", { maxMessageBytes }));
+    assert.deepEqual([open, until], count > 0 ? [ids, count] : [undefined, undefined]);
+  });
+}
+
+const LISTED = native("1", { since: 1, open: ["1"], until: 3 });
+for (const [rule, responses, expected] of [
+  ["an unlisted request before `until` is ignored", [LISTED], [1, 3]],
+  ["a list that is too long is disregarded", [{ ...LISTED, open: Array(257).fill("1") }], [1, 2, 3]],
+  ["an unreadable list is disregarded", [{ ...LISTED, open: [1] }], [1, 2, 3]],
+  ["an older list is disregarded", [LISTED, native("1", { since: 0, open: ["0"], until: 2 })], [1, 3]],
+  ["a newer list counts", [LISTED, { ...LISTED, until: 4 }], [1]],
+  ["a list ends with its session", [LISTED, native("2")], [0, 1, 2, 3]],
+]) {
+  test(`9.2.13: ${rule}`, async (t) => {
+    const { app, wire, reach, handled } = await setUp(t);
+    for (const response of responses) {
+      app.links.get("peer")?.lose("disconnected");
+      await reach(response);
+    }
+    for (const n of range(4)) wire.say("request", { id: `${n}`, t: n, meta: { kind: "ability", target: "note" }, payload: n });
+    await settled();
+    assert.deepEqual(handled, expected);
+  });
+}

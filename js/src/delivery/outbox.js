@@ -80,10 +80,9 @@ export class Outbox {
     return [...this.#records.values()].filter(({ isResponse }) => isResponse).map(({ serves }) => serves);
   }
 
-  /** The `t` of the oldest message, if there is one. */
-  get since() {
-    const [oldest] = this.#records.values();
-    return oldest?.t;
+  /** The requests that may still be sent, oldest first. */
+  get requests() {
+    return [...this.#records.values()].filter(({ t, isWanted }) => t !== undefined && isWanted);
   }
 
   /** Whether a transfer may be delaying the response to a message. The ACK timeout still ends a connection on which it has stopped. */
@@ -130,6 +129,7 @@ export class Outbox {
    * be kept all the same, to go out again by the next connection. `steers` is the id of the request that a signal is for.
    * The second argument of `settle` is the last `peer` that the message was transmitted to, if any.
    * `serves` is the id of the peer's request or subscription that the message belongs to. `free` is called when the record is removed.
+   * `t` is the date of a request. Other messages have none.
    */
   push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, serves, free, t } = {}) {
     const record = { id, message, isReliable, isKept, isResponse, settle, steers, serves, free, t, sentTo: undefined, isWanted: true };
@@ -153,6 +153,12 @@ export class Outbox {
     this.#remove(record);
     record.settle?.(reason, record.sentTo);
     this.#pump();
+  }
+
+  /** Transmits a message again if it awaits its ACK. Its ACK timeout keeps running. */
+  repeat(id) {
+    const record = this.#records.get(id);
+    if (this.#out.has(record)) for (const frame of frames(record.message, this.#chunk)) this.#channel?.send(frame);
   }
 
   /** It is not kept any more, but goes out if it has not yet. */

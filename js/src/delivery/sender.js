@@ -10,7 +10,7 @@ import { Outbox } from "./outbox.js";
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
 export const CHUNK = 256 << 10;
 
-/** @typedef {{ id: string, bytes: Uint8Array, t?: number }} Outgoing An encoded message. */
+/** @typedef {{ id: string, bytes: Uint8Array, t?: number }} Outgoing An encoded message. `t` is the date of a request. */
 /** @typedef {{ wire: number, instance?: string, link?: string }} Peer What the peer announced about itself. */
 /** @typedef {(reason?: string, sentTo?: Peer) => void} Settle Called without a reason if the message was acknowledged. */
 
@@ -113,7 +113,7 @@ export class Sender {
    */
   encode(type, meta, payload) {
     const message = this.#napp.message(type, this.#link.app, meta, payload);
-    return { id: message.id, bytes: this.#napp.encode(message), t: message.t };
+    return { id: message.id, bytes: this.#napp.encode(message), t: type === "request" ? message.t : undefined };
   }
 
   /**

@@ -131,6 +131,7 @@ export class Job extends Stream {
     for (let isResubmission = false; ; isResubmission = true) {
       try {
         if (this.#holding && !isResubmission) return await this.#submitPatiently(name, argument, until);
+        if (this.#holding) return await this.#resubmitPatiently(name, argument, until);
         return await this.#submit(name, argument, until, isResubmission);
       } catch (error) {
         const isBusy = isResubmission ? error.payload?.isUnavailable === true : this.#signals.canRewind && isUnavailable(error.reason, error.payload);
@@ -154,11 +155,26 @@ export class Job extends Stream {
     return this.#link.holder.send(attempt, { size: argument.length, timeout, isKeyed: Boolean(key), signal: this.#holding.signal });
   }
 
+  /** A resubmission that is given back keeps its signals. It is not held, because an earlier request may have started the job. */
+  #resubmitPatiently(name, argument, until) {
+    this.#signals.retain();
+    return this.#submit(name, argument, until, true, (wasQueued) => {
+      if (this.#isQueued(wasQueued) && this.#signals.canRewind) {
+        this.#submission.dequeued();
+        this.#signals.rewind();
+      }
+      return false;
+    });
+  }
+
+  /** A worker without a store accepts a keyed job, and still gives it back if it shuts down before the start. */
+  #isQueued(wasQueued) {
+    return this.#isRequestAccepted && !this.#submission.isStored && (wasQueued || this.state.place !== undefined);
+  }
+
   /** Forgets a request that never started. Returns `false` if another one could not take its place. */
   #takeBack(giveBack, wasQueued) {
-    // A worker without a store accepts a keyed job, and still gives it back if it shuts down before the start.
-    const isQueued = this.#isRequestAccepted && !this.#submission.isStored && (wasQueued || this.state.place !== undefined);
-    if ((this.#hasArrived && !isQueued) || this.#options.hasStarted?.() || !this.#signals.canRewind) return false;
+    if ((this.#hasArrived && !this.#isQueued(wasQueued)) || this.#options.hasStarted?.() || !this.#signals.canRewind) return false;
     this.#isHeld = true;
     this.#hasArrived = this.#isRequestAccepted = false;
     this.#submission.givenBack();

@@ -34,6 +34,11 @@ export class Submission {
     this.isStored ||= isStored;
   }
 
+  /** The worker has given the job up before its start, so a join would find it expired. */
+  dequeued() {
+    this.#acceptedBy = undefined;
+  }
+
   /** The first request never started, so the next one takes its place. */
   givenBack() {
     this.id = this.#acceptedBy = undefined;

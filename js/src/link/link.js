@@ -5,6 +5,7 @@ import { DecodeBudget } from "../wire/budget.js";
 import { call } from "../base/callback.js";
 import { Calls } from "./calls.js";
 import { Encoded } from "../wire/cbor.js";
+import { CurrentRequests, describeRequests } from "./current.js";
 import { RequestError } from "../base/error.js";
 import { checkExtendedFields, checkFields } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
@@ -32,6 +33,8 @@ import { parseMeta, parseUnregister } from "../wire/validation.js";
 const TAKEOVER_PROBE = 2000;
 /** Segments with data that make a transfer, so that a stream of occasional items causes no heartbeats. */
 const MIN_TRANSFER = 4;
+/** Milliseconds between the repeats of an unregister. A gateway may lose it, and its ACK timeout ends the link without a replay. */
+const UNREGISTER_INTERVAL = 1000;
 
 export class Link extends Queries {
   #napp;
@@ -46,6 +49,7 @@ export class Link extends Queries {
   #heartbeat;
   #sentinel;
   #received;
+  #currentRequests;
   #graceTimer;
   #offlineAt;
   #theirs = {};
@@ -168,9 +172,7 @@ export class Link extends Queries {
   async disconnect(reason = "no-route") {
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
-    if (this.state === "online") {
-      await this.#calls.start("unregister", {}, { payload: this.#leave(), timeout: 10_000 }).catch(() => {});
-    }
+    if (this.state === "online") await this.#unregister();
     this.drop("peer-gone");
     reportDiscarded();
   }
@@ -210,9 +212,8 @@ export class Link extends Queries {
     return this.#napp.handlers.draining;
   }
 
-  /** The date before which this app wants none of its requests started. */
-  get since() {
-    return this.#sender.outbox.since ?? this.#napp.clock.now();
+  get maxMessageBytes() {
+    return this.#largest;
   }
 
   get isNative() {
@@ -278,6 +279,15 @@ export class Link extends Queries {
     const isDisplaced = link !== undefined && link === this.#displaced?.link && instance === this.#displaced.instance;
     if (isDisplaced) this.drop("peer-gone");
     return isDisplaced;
+  }
+
+  describeRequests(payload, maxBytes) {
+    return describeRequests(payload, this.#sender.outbox.requests, this.#napp.clock.now(), maxBytes);
+  }
+
+  readCurrentRequests(payload) {
+    (this.#currentRequests ??= new CurrentRequests()).read(payload);
+    this.account.set("open", this.#currentRequests.bytes);
   }
 
   acceptsNoRoute(id) {
@@ -477,6 +487,8 @@ export class Link extends Queries {
     if (hasForgotten) {
       // The new session may reuse message ids.
       this.#received = this.#napp.dedupWindow();
+      this.#currentRequests = undefined;
+      this.account.set("open", 0);
       this.#sentinel.forget();
       if (theirs.instance !== before.instance) this.#displaced = { link: before.link, instance: before.instance };
       this.#startAnew(theirs.instance === before.instance, this.#responder.served);
@@ -540,7 +552,7 @@ export class Link extends Queries {
     switch (type) {
       case "request":
         // A gateway may deliver a late copy of a request that has been sent again since, under another id.
-        if (typeof message.t === "number" && message.t < this.#theirs.since && meta.target !== "NApp.heartbeat") return;
+        if (this.via && this.#currentRequests?.isLate(message) && meta.target !== "NApp.heartbeat") return;
         return this.#responder.handleRequest(id, meta, payload, size);
       case "response": return this.#answered(meta, payload);
       case "notify": return this.#notified(meta, payload, size);
@@ -552,6 +564,19 @@ export class Link extends Queries {
       case "register": return this.respond(id, { payload: this.#napp.describe(this) });
       case "unregister": return this.#unregistered(id, parseUnregister(payload));
     }
+  }
+
+  async #unregister() {
+    let timer;
+    const repeatLater = (id) => {
+      timer = setTimeout(() => {
+        repeatLater(id);
+        this.#sender.outbox.repeat(id);
+      }, UNREGISTER_INTERVAL);
+    };
+    const sent = this.via && this.isNative ? repeatLater : undefined;
+    await this.#calls.start("unregister", {}, { payload: this.#leave(), timeout: 10_000, sent }).catch(() => {});
+    clearTimeout(timer);
   }
 
   /** Stops starting requests, and returns the payload of the unregister. */
@@ -608,7 +633,7 @@ export class Link extends Queries {
 
   #forget() {
     this.#theirs = { own: this.#napp.random(16) };
-    this.#displaced = undefined;
+    this.#displaced = this.#currentRequests = undefined;
     this.#received = this.#napp.dedupWindow();
     for (const part of [this.#sentinel, this.#calls, this.#subscriptions, this.#responder]) part.forget();
   }

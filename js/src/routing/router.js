@@ -264,7 +264,8 @@ export class Router {
     if (introduction.isOutdated(peer.instance, t)) return;
     const hasCrossed = introduction.isUnanswered && introduction.uplink !== uplink;
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
-    const describe = () => ({ ...this.#napp.decl, ...this.#napp.session(link), since: link.since });
+    const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
+    const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes);
     const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
     if (link.knows(peer)) {
       introduction.finish();
@@ -296,8 +297,8 @@ export class Router {
       return next && this.#search(next, uplink);
     }
     const early = this.#introductionOf(link).finish();
-    const since = peer.link && Number.isFinite(payload.since) ? payload.since : undefined;
-    link.bind(new Relay(uplink), { ...peer, size, since, source: `app ${link.app}` });
+    link.bind(new Relay(uplink), { ...peer, size, source: `app ${link.app}` });
+    if (link.isNative) link.readCurrentRequests(payload);
     for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);
   }
 

@@ -36,6 +36,8 @@ const isBoolean = (value) => typeof value === "boolean";
 /** @type {Check} */
 const isId = (value) => value !== "" && fits(value, PROTOCOL.maxIdBytes);
 /** @type {Check} */
+const isIds = (value) => Array.isArray(value) && value.every(isId);
+/** @type {Check} */
 const isName = (value) => value !== "" && fits(value, PROTOCOL.maxNameBytes);
 /** @type {Check} */
 const isKey = (value) => fits(value, PROTOCOL.maxKeyBytes);
@@ -97,7 +99,8 @@ const PAYLOADS = {
 };
 
 const PEER = schema({}, { instance: isId, link: isId, session: isId, wire: isCount, maxMessageBytes: isCount, decl: isRecord });
-const UNREGISTER = schema({ link: isId }, { started: (ids) => Array.isArray(ids) && ids.every(isId) });
+const UNREGISTER = schema({ link: isId }, { started: isIds });
+const OPEN_REQUESTS = schema({ open: isIds, until: Number.isFinite });
 
 /**
  * Copies the known fields, treating null as absent. Returns `undefined` if one is invalid.
@@ -154,6 +157,14 @@ export function parsePayload(target, payload) {
  */
 export function parseUnregister(payload) {
   return pick(payload, UNREGISTER) ?? {};
+}
+
+/**
+ * Returns the list of requests in the response to an introduction, if it has a readable one.
+ * @param {unknown} payload
+ */
+export function parseOpenRequests(payload) {
+  return /** @type {{ open: string[], until: number } | undefined} */ (pick(payload, OPEN_REQUESTS));
 }
 
 /**

@@ -93,7 +93,7 @@ class Host {
 
   get isIdle() {
     // What a link takes by itself is no leak.
-    for (const account of this.#accounts) for (const gauge of ["ids", "declaration"]) account.set(gauge, 0);
+    for (const account of this.#accounts) for (const gauge of ["ids", "declaration", "open"]) account.set(gauge, 0);
     return [...this.#accounts].every(({ bytes }) => bytes === 0) && !this.link?.waiting;
   }
 

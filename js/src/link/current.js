@@ -1,0 +1,51 @@
+// @ts-check
+// Tells an app's current requests from late copies of those that have ended, and may have moved (specification, rule 9.2.13).
+
+import { encode } from "../wire/cbor.js";
+import { PROTOCOL } from "../base/limits.js";
+import { parseOpenRequests } from "../wire/validation.js";
+
+/** The peer keeps the list for the whole session. */
+const MAX_OPEN = 256;
+/** The encoded size of one of this app's ids, rounded up. */
+const ID_BYTES = 40;
+/** The bytes of a response beside its payload, with the longest app ids. */
+const ENVELOPE = 768;
+
+/**
+ * Adds the requests of an outbox to the payload of the response to an introduction.
+ * @param {object} payload
+ * @param {{ id: string, t: number }[]} requests Oldest first.
+ * @param {number} now
+ * @param {number} maxBytes Of the whole message.
+ */
+export function describeRequests(payload, requests, now, maxBytes) {
+  const dated = { ...payload, since: requests[0]?.t ?? now };
+  const count = Math.min(requests.length, MAX_OPEN, Math.floor((maxBytes - encode(dated).length - ENVELOPE) / ID_BYTES));
+  return count > 0 ? { ...dated, open: requests.slice(0, count).map(({ id }) => id), until: requests[count]?.t ?? now } : dated;
+}
+
+/** What the peer's responses to introductions have said. Each stays true for the rest of its session. */
+export class CurrentRequests {
+  #since = -Infinity;
+  #until = -Infinity;
+  /** @type {string[]} */
+  #open = [];
+
+  /** An upper bound, since a character can take two bytes. */
+  get bytes() {
+    return this.#open.length * 2 * PROTOCOL.maxIdBytes;
+  }
+
+  /** @param {{ since?: unknown }} payload */
+  read(payload) {
+    if (Number.isFinite(payload.since)) this.#since = Math.max(this.#since, Number(payload.since));
+    const listed = parseOpenRequests(payload);
+    if (listed && listed.open.length <= MAX_OPEN && listed.until > this.#until) [this.#open, this.#until] = [listed.open, listed.until];
+  }
+
+  /** @param {{ id: string, t?: unknown }} request */
+  isLate({ id, t }) {
+    return typeof t === "number" && (t < this.#since || (t < this.#until && !this.#open.includes(id)));
+  }
+}
