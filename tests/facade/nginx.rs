@@ -1,13 +1,12 @@
 //! Apps behind a real nginx, configured as the guide says. Only Linux routes all of 127.0.0.0/8 to loopback.
 #![cfg(target_os = "linux")]
 
-use std::fs;
 use std::future::IntoFuture as _;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use nacp::transport::Options;
 use nacp::websocket::WebSocket;
@@ -15,12 +14,11 @@ use nacp::{
     Applicant, Channel, Decision, HandlerError, Listener, NApp, RegisterPolicy, Stages, Target,
     Transport, TransportError,
 };
-use tempfile::TempDir;
+use nacp_test_support::nginx::Nginx;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::process::{Child, Command};
 use tokio::sync::{Barrier, mpsc};
-use tokio::time::{interval, timeout};
+use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -48,7 +46,7 @@ impl RegisterPolicy for OnlyGood {
 struct Site {
     address: SocketAddr,
     applicants: mpsc::UnboundedReceiver<Applicant>,
-    _running: (NApp, Child, TempDir),
+    _running: (NApp, Nginx),
 }
 
 impl Site {
@@ -64,28 +62,11 @@ impl Site {
             .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
             .start()
             .await?;
-        let address = nacp_test_support::port::closed_port();
-        let folder = TempDir::new()?;
-        fs::write(
-            folder.path().join("nginx.conf"),
-            config(address, server.listen_addrs()[0])?,
-        )?;
-        let mut nginx = Command::new("nginx")
-            .env("PATH", std::env::var("PATH")? + ":/usr/sbin")
-            .args(["-e", "stderr", "-c", "nginx.conf", "-p"])
-            .arg(folder.path())
-            .kill_on_drop(true)
-            .spawn()?;
-        // nginx writes this file once it is listening.
-        let mut poll = interval(Duration::from_millis(10));
-        while !folder.path().join("pid").exists() {
-            ensure!(nginx.try_wait()?.is_none(), "nginx exited");
-            poll.tick().await;
-        }
+        let nginx = Nginx::start(server.listen_addrs()[0]);
         Ok(Self {
-            address,
+            address: nginx.address,
             applicants,
-            _running: (server, nginx, folder),
+            _running: (server, nginx),
         })
     }
 
@@ -102,22 +83,6 @@ impl Site {
             .await?
             .context("the server stopped")
     }
-}
-
-fn config(listen: SocketAddr, upstream: SocketAddr) -> Result<String> {
-    let mut blocks = include_str!("../../docs/guide/proxy.md").split("```");
-    let location = blocks
-        .find_map(|block| block.strip_prefix("nginx"))
-        .context("no nginx block")?;
-    let location = location.replace("127.0.0.1:7420", &upstream.to_string());
-    let modules = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
-    let paths = modules
-        .map(|module| format!("{module}_temp_path {module};"))
-        .concat();
-    Ok(format!(
-        "daemon off; master_process off; pid pid; error_log stderr crit; events {{}}
-         http {{ access_log off; {paths} server {{ listen {listen}; {location} }} }}"
-    ))
 }
 
 const TARGET: &str = "server@ws://localhost/nacp";

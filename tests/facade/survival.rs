@@ -7,6 +7,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use nacp_test_support::IS_RELEASE;
+use nacp_test_support::process::{built_program, example};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::{sleep, timeout};
@@ -39,7 +40,7 @@ impl Program {
 
     fn start_again(&mut self) {
         let log = OpenOptions::new().create(true).append(true).open(&self.log);
-        let child = nacp_test_support::process::built_program(example(self.name))
+        let child = built_program(example(self.name))
             .args(&self.args)
             .stdin(Stdio::null())
             .stdout(log.unwrap())
@@ -68,20 +69,6 @@ impl Drop for Program {
     fn drop(&mut self) {
         self.kill();
     }
-}
-
-/// Where cargo has built an example for this test.
-fn example(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let built = test.ancestors().nth(2).unwrap();
-    let mut example = built.join("examples").join(name);
-    example.set_extension(std::env::consts::EXE_EXTENSION);
-    // `cargo test` builds the examples, unless `--test` selects a single target.
-    assert!(
-        example.exists(),
-        "{example:?} is missing: run `cargo build -p nacp --examples`"
-    );
-    example
 }
 
 async fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {

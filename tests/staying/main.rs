@@ -1,8 +1,9 @@
-//! Late starts, deploys, changing credentials and dead connections, in virtual time.
+//! Late starts, deploys, changing credentials and dead connections, mostly in virtual time.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod admissions;
 mod balancing;
+mod deploys;
 mod dialling;
 mod draining;
 mod holding;

@@ -3,6 +3,8 @@
 
 #[cfg(unix)]
 mod commands;
+#[cfg(target_os = "linux")]
+mod deploys;
 mod hub;
 mod process;
 mod proxy;

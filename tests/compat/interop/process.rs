@@ -27,6 +27,12 @@ pub(crate) enum Version {
 impl Version {
     /// Returns a command for a program that `.ci/release interop` has built. The process ends with its handle.
     pub(crate) fn command(self, program: &str) -> Result<Command> {
+        let mut command = Command::new(self.path(program)?);
+        command.stdout(Stdio::piped()).kill_on_drop(true);
+        Ok(command)
+    }
+
+    pub(crate) fn path(self, program: &str) -> Result<PathBuf> {
         let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
         let cache = env::var_os("NACP_CACHE").map_or_else(|| target.clone(), PathBuf::from);
         let target = match self {
@@ -44,9 +50,7 @@ impl Version {
             "{} is missing: run `.ci/release interop`",
             path.display()
         );
-        let mut command = Command::new(path);
-        command.stdout(Stdio::piped()).kill_on_drop(true);
-        Ok(command)
+        Ok(path)
     }
 }
 

@@ -2,8 +2,11 @@
 //!
 //! It reads one command per line, and replies with one line. Commands that are joined by ` & ` run at once. The items of a stream
 //! are written as their sizes in bytes: `7 2x100` is one item of 7 bytes and two of 100.
+//!
+//! With `--fleet ROLE APP …` it is instead a process of the tests of deploys.
 
 mod depot;
+mod fleet;
 
 use std::io::{self, Write as _};
 use std::{env, iter};
@@ -59,6 +62,28 @@ async fn receive(mut output: impl Stream<Item = Outcome<Bytes>> + Unpin) -> Stri
     format_sizes(&sizes)
 }
 
+async fn execute(client: &DepotClient, command: &str, argument: &str) -> Result<String> {
+    let sizes = || parse_sizes(argument);
+    Ok(match command {
+        "divide" => {
+            let (dividend, divisor) = argument.split_once(' ').context("no divisor")?;
+            client
+                .divide(dividend.parse()?, divisor.parse()?)
+                .await?
+                .to_string()
+        }
+        "headers" => {
+            let headers = client.headers().header("trace", argument).await?;
+            headers.map(Option::unwrap_or_default).join(" ")
+        }
+        "count" => client.count(argument.parse()?).key(argument).await?,
+        "upload" => format_sizes(&client.upload(source(sizes()?)).await?),
+        "download" => receive(client.download(sizes()?)).await,
+        "echo" => receive(client.echo(source(sizes()?))).await,
+        _ => bail!("unknown command: {command}"),
+    })
+}
+
 struct Peer {
     app: NApp,
     other: String,
@@ -79,26 +104,10 @@ impl Peer {
     }
 
     async fn execute(&self, client: &DepotClient, command: &str, argument: &str) -> Result<String> {
-        let sizes = || parse_sizes(argument);
         Ok(match command {
             "connect" => self.app.connect(argument).await.map(|_| "ok".to_owned())?,
-            "divide" => {
-                let (dividend, divisor) = argument.split_once(' ').context("no divisor")?;
-                client
-                    .divide(dividend.parse()?, divisor.parse()?)
-                    .await?
-                    .to_string()
-            }
-            "headers" => {
-                let headers = client.headers().header("trace", argument).await?;
-                headers.map(Option::unwrap_or_default).join(" ")
-            }
-            "count" => client.count(argument.parse()?).key(argument).await?,
-            "upload" => format_sizes(&client.upload(source(sizes()?)).await?),
-            "download" => receive(client.download(sizes()?)).await,
-            "echo" => receive(client.echo(source(sizes()?))).await,
-            "reset" => self.reset(sizes()?).await?,
-            _ => bail!("unknown command: {command}"),
+            "reset" => self.reset(parse_sizes(argument)?).await?,
+            _ => execute(client, command, argument).await?,
         })
     }
 
@@ -121,6 +130,11 @@ impl Peer {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let args = Vec::from_iter(env::args().skip(1));
+    if let [flag, role, name, args @ ..] = args.as_slice()
+        && flag == "--fleet"
+    {
+        return fleet::run(role, name, args).await;
+    }
     let [name, other, limits @ ..] = args.as_slice() else {
         bail!("usage: service_peer APP OTHER [STREAM_WINDOW MEMORY_MAX]");
     };

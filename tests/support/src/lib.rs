@@ -32,6 +32,8 @@ pub mod logs;
 pub mod nats;
 #[cfg(feature = "apps")]
 pub mod network;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub mod nginx;
 #[cfg(feature = "link")]
 pub mod node_pair;
 #[cfg(feature = "servers")]

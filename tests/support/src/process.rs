@@ -2,6 +2,7 @@
 
 use std::env;
 use std::ffi::OsStr;
+use std::path::PathBuf;
 use std::process::Command;
 
 /// Returns a command for a program that Cargo has built, in the emulator that `NACP_TEST_RUNNER` names, if any.
@@ -17,6 +18,20 @@ pub fn built_program(path: impl AsRef<OsStr>) -> Command {
 /// Returns a command for the running test binary.
 pub fn this_program() -> Command {
     built_program(env::current_exe().unwrap())
+}
+
+/// Returns where Cargo has built an example for this test.
+pub fn example(name: &str) -> PathBuf {
+    let test = env::current_exe().unwrap();
+    let built = test.ancestors().nth(2).unwrap();
+    let mut example = built.join("examples").join(name);
+    example.set_extension(env::consts::EXE_EXTENSION);
+    // `cargo test` builds the examples, unless `--test` selects a single target.
+    assert!(
+        example.exists(),
+        "{example:?} is missing: run `cargo build -p nacp --examples`"
+    );
+    example
 }
 
 /// Lets this process and its children open thousands of descriptors. The soft limit starts at 256 on macOS.
