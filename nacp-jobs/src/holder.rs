@@ -62,6 +62,12 @@ impl Holder {
         self.holds.explain(app)
     }
 
+    /// Returns a connection error if no app is online.
+    pub(crate) fn outage(&self, io: &Io) -> Option<Text> {
+        let error = self.holds.first_error()?;
+        io.node.online().next().is_none().then(|| error.clone())
+    }
+
     /// Fails what is held for an app, and lets what is under way end with its link.
     pub(crate) fn disconnect(&mut self, io: &mut Io, app: &AppId) {
         self.fail_all(io, app, Undelivered::PeerGone);

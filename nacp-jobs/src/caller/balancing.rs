@@ -1,7 +1,7 @@
 //! What load balancing needs of a call: its refusals, and its return from a worker's queue (specification, 15.5.8 to 15.5.10).
 
 use nacp_link::{Answer, Undelivered};
-use nacp_proto::{AppId, Payload};
+use nacp_proto::{AppId, Payload, Text};
 
 use super::Caller;
 use super::call::Call;
@@ -61,6 +61,16 @@ impl Call {
         }
         let last = Answer::not_ok(why.unwrap_or_default(), detached(payload));
         self.refusals = Some(Box::new(Refusals { last, workers }));
+    }
+
+    /// A bare timeout would hide why there was no worker, such as a rejected certificate (specification, 18.3.4).
+    pub(super) fn outcome_at_deadline(&self, outage: Option<Text>) -> Outcome {
+        match outage.filter(|_| self.is_dispatched && self.first.is_none()) {
+            Some(error) => Outcome::Unreachable(Text::format(format_args!(
+                "cannot reach any worker: {error}"
+            ))),
+            None => Outcome::Unanswered(Undelivered::Timeout),
+        }
     }
 
     /// Adds the last refusal to a timeout, unless the call has since gone to a worker that has never refused it.

@@ -26,7 +26,8 @@ pub(crate) trait CallerInputs: Send + Sync {
     /// A caller that only waits sends nothing, so no ACK timeout would move it from a frozen hub to the standby.
     fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId);
 
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId);
+    /// `outage` is the last connection error of a hold, if no app is online.
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>);
 
     fn handle_room(&mut self, app: &AppId);
 
@@ -117,13 +118,13 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId) {
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>) {
         let Some(call) = self.calls.get(&id) else {
             return;
         };
         let deadlines = [call.deadline, call.away_deadline];
         match deadlines.map(|deadline| deadline.is_some_and(|at| at <= io.now)) {
-            [true, _] => self.finish(io, id, Outcome::Unanswered(Undelivered::Timeout)),
+            [true, _] => self.finish(io, id, call.outcome_at_deadline(outage)),
             [_, true] => self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone)),
             _ => self.apply(io, id, Input::Resubmit),
         }

@@ -137,7 +137,10 @@ impl Endpoint {
                 }
             }
             Timer::Control(job) => self.worker.complete_controls(io, job),
-            Timer::Call(call) => self.with_caller(|it, io| it.handle_call_due(io, call)),
+            Timer::Call(call) => {
+                let outage = self.holder.as_ref().and_then(|it| it.outage(io));
+                self.with_caller(|it, io| it.handle_call_due(io, call, outage));
+            }
             Timer::Probe(app) => self.with_caller(|it, io| it.handle_probe_due(io, &app)),
             Timer::Watch(app) => self.with_caller(|it, io| it.handle_watch_due(io, &app)),
             Timer::Members(gateway) => self.directory.handle(io, &gateway, directory::Input::Due),

@@ -67,6 +67,10 @@ impl Holds {
         self.0.iter().any(|hold| hold.app.as_ref() == Some(app))
     }
 
+    pub(super) fn first_error(&self) -> Option<&Text> {
+        self.0.iter().find_map(|hold| hold.error.as_ref())
+    }
+
     /// Says why an app is not online: by its own connection if that is dialled, and otherwise by a gateway's.
     pub(super) fn explain(&self, app: &AppId) -> Text {
         let own = self.0.iter().find(|hold| hold.app.as_ref() == Some(app));

@@ -67,7 +67,8 @@ pub enum RequestError {
     #[error("the request timed out; its last refusal was: {0}")]
     TimedOutAfterRefusal(Rejection),
     /// Under `forever`, the app did not come online within the request's timeout, or else the grace period. The request has not
-    /// started. The text names the app and the last connection error.
+    /// started. The text names the app and the last connection error. A load-balanced request fails so at its timeout,
+    /// if no app is online.
     #[error("{0}")]
     Unreachable(Text),
 }

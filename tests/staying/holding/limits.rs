@@ -30,6 +30,24 @@ async fn each_request_waits_one_grace_period_from_its_own_send_and_names_the_con
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_timeout_of_an_any_client_names_the_connection_error_unless_it_may_have_started() {
+    let mut site = Site::new(Path::Named).await;
+    site.client = fixture::WorkClient::any(&site.app).with_timeout(secs(3));
+    let failed = results(site.send(0..3).await).await;
+    let cause = site.app.connect_error("server").unwrap();
+    let error = RequestError::Unreachable(format!("cannot reach any worker: {cause}").into());
+    assert_eq!(failed, vec![Err(error); 3]);
+
+    let server = site.serve().await;
+    let keyed = site.client.slow_job(100).key("k").timeout(secs(60));
+    let started = spawn(keyed).await;
+    sleep(secs(10)).await;
+    assert_eq!(site.starts(), [100]);
+    server.terminate_now();
+    assert_eq!(started.await.unwrap(), Err(RequestError::TimedOut));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timeout_replaces_the_grace_period() {
     for (has_crashed, limit) in [(false, 3), (true, 3), (false, 300), (true, 300)] {
         let mut site = Site::new(Path::Gateway).await;
