@@ -171,7 +171,8 @@ impl Job {
         }
     }
 
-    /// Returns the worker of the latest request; `None` while [`run_any`](crate::NApp::run_any) has not chosen one.
+    /// Returns the worker of the latest request; `None` while [`run_any`](crate::NApp::run_any) has not chosen one, or
+    /// [`forever`](crate::Connect::forever) has held the job from the start.
     pub fn worker(&self) -> Option<AppId> {
         Some(self.response.call.status().request?.0)
     }
@@ -181,7 +182,7 @@ impl Job {
         self.response.missed_parts
     }
 
-    /// Returns the request's message id, which changes when the job is resubmitted.
+    /// Returns the request's message id, which changes when the job is resubmitted. It is nil until the job is first sent.
     pub fn id(&self) -> MessageId {
         self.response.id()
     }
@@ -410,7 +411,7 @@ impl JobResponse {
         self.missed_parts
     }
 
-    /// Returns the request's message id, which changes when the job is resubmitted.
+    /// Returns the request's message id, which changes when the job is resubmitted. It is nil until the job is first sent.
     pub fn id(&self) -> MessageId {
         self.call
             .status()
