@@ -176,6 +176,30 @@ impl Link {
             self.evict_oldest(bytes, |outbound, _| outbound.shared_cost(), out);
         }
         let record = self.outbound.encode(&self.cx, body, rank, token, out)?;
+        self.push_evicting(record, out)
+    }
+
+    /// Queues an unregister with a payload. Only the strict policy counts it against the caps.
+    pub(super) fn enqueue_unregister(
+        &mut self,
+        payload: &Payload,
+        out: &mut Out,
+    ) -> Option<MessageId> {
+        let evicting = outbound::evicting_rank(&self.cx, Rank::Exempt);
+        let rank = evicting.unwrap_or(Rank::Exempt);
+        let encoded = self
+            .outbound
+            .encode(&self.cx, Body::Unregister, rank, None, out);
+        let mut record = encoded.ok()?;
+        let message = out.message(record.id.clone(), &self.cx.app, Body::Unregister);
+        record.encoded = message.encode_with_payload(payload);
+        match evicting {
+            Some(_) => self.push_evicting(record, out).ok(),
+            None => self.outbound.force_push(record).then_some(message.id),
+        }
+    }
+
+    fn push_evicting(&mut self, record: Record, out: &mut Out) -> Result<MessageId, Refused> {
         let id = record.id.clone();
         for record in self.outbound.push_evicting(record, out)? {
             self.evicted(outbound::cap_reason(&record), record, out);

@@ -27,7 +27,7 @@ impl Link {
         }
         self.flush_events(out);
         let farewell = self.farewell(out);
-        if let Some(id) = self.outbound.push_unregister(&self.cx, &farewell, out) {
+        if let Some(id) = self.enqueue_unregister(&farewell, out) {
             self.calls.insert(id, call);
             self.calls
                 .set_next_unregister(self.gateway().and_then(|_| out.after(REPEAT_INTERVAL)));

@@ -110,21 +110,6 @@ impl Outbound {
         })
     }
 
-    /// Appends an unregister with a payload. It is outside the caps under every policy.
-    pub(crate) fn push_unregister(
-        &mut self,
-        cx: &Context,
-        payload: &Payload,
-        out: &mut Out,
-    ) -> Option<MessageId> {
-        let mut record = self
-            .encode(cx, Body::Unregister, Rank::Exempt, None, out)
-            .ok()?;
-        let message = out.message(record.id.clone(), &cx.app, Body::Unregister);
-        record.encoded = message.encode_with_payload(payload);
-        self.force_push(record).then_some(message.id)
-    }
-
     /// Deferred ACKs must not exhaust a small window or the memory. The app defers no more than one ACK message holds.
     #[inline]
     fn tolerates_deferred_ack(&self, cx: &Context) -> bool {
