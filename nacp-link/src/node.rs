@@ -46,8 +46,8 @@ use ending::Phase;
 use evicted::EvictedLinks;
 use gateway::{Fabric, Watchers};
 use memory::Memory;
-use registration::{Admission, Admitted, Dials, Via};
-use routing::{Gateways, INTRODUCE, Introduced, Links};
+use registration::{Admission, Admitted, Dials};
+use routing::{Gateways, INTRODUCE, Introduced, Links, Via};
 
 /// Which side opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

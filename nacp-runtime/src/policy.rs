@@ -50,6 +50,21 @@ pub struct Applicant {
 }
 
 impl Applicant {
+    /// Returns everything in which it could place a guess.
+    pub(crate) fn guess(&self) -> impl std::hash::Hash {
+        // That header is a new nonce in each handshake.
+        let headers = self
+            .headers
+            .iter()
+            .filter(|(name, _)| *name != "sec-websocket-key");
+        let auth = self.auth.as_ref().map(Payload::as_cbor);
+        (
+            auth,
+            self.decl.to_payload().into_bytes(),
+            Vec::from_iter(headers),
+        )
+    }
+
     #[expect(deprecated, reason = "fills the field of 0.1")]
     pub(crate) fn new(authorize: Authorize, identity: Identity) -> Self {
         let is_behind_gateway = authorize.gateway.is_some();

@@ -1,10 +1,10 @@
 //! What load balancing needs of a call: its refusals, and its return from a worker's queue (specification, 15.5.8 to 15.5.10).
 
 use nacp_link::{Answer, Undelivered};
-use nacp_proto::{AppId, Payload, Text};
+use nacp_proto::{Payload, Text};
 
 use super::Caller;
-use super::call::Call;
+use super::call::{Call, Refusals};
 use super::state::State;
 use crate::effect::Outcome;
 use crate::ids::CallId;
@@ -13,12 +13,6 @@ use crate::wire::detached;
 
 /// The most workers whose refusal a call remembers. The earliest is forgotten first.
 const MAX_REFUSERS: usize = 64;
-
-#[derive(Debug)]
-pub(super) struct Refusals {
-    last: Answer,
-    workers: Vec<AppId>,
-}
 
 impl Caller {
     /// Returns whether a call waits at a worker that would give it back. A signal would not come back with it.

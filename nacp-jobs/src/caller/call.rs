@@ -2,10 +2,9 @@
 
 use std::time::Instant;
 
-use nacp_link::{OPEN_STREAMS, Refused, Request, Token, Undelivered};
+use nacp_link::{Answer, OPEN_STREAMS, Refused, Request, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Payload, Signal};
 
-use super::balancing::Refusals;
 use super::parts::PartCursor;
 use super::signals::Signals;
 use super::state::State;
@@ -25,6 +24,13 @@ pub(super) struct Holder {
     pub(super) instance: Option<Instance>,
     /// What it last reported, which stands until a resubmission has a status of its own.
     pub(super) state: JobState,
+}
+
+/// The workers that have refused a dispatched call, and the last refusal.
+#[derive(Debug)]
+pub(super) struct Refusals {
+    pub(super) last: Answer,
+    pub(super) workers: Vec<AppId>,
 }
 
 #[derive(Debug)]

@@ -8,7 +8,7 @@ mod dials;
 mod terms;
 
 pub(super) use admission::Admission;
-pub(super) use admitted::{Admitted, Via};
+pub(super) use admitted::Admitted;
 pub(super) use dials::Dials;
 
 use super::*;

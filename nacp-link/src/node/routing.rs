@@ -5,7 +5,7 @@ mod introductions;
 mod links;
 
 pub(super) use gateways::Gateways;
-pub(super) use introductions::{INTRODUCE, Introduced};
+pub(super) use introductions::{INTRODUCE, Introduced, Via};
 pub(super) use links::Links;
 
 use super::*;

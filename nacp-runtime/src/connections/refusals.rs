@@ -1,17 +1,17 @@
 mod exemptions;
 
-use std::hash::{BuildHasher as _, Hash as _, Hasher as _, RandomState};
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::Source;
+use nacp_proto::AppId;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
 use crate::clock::now;
 use crate::mutex::Mutex;
-use crate::policy::Applicant;
 use exemptions::{Claim, Exemptions};
 
 /// The delay before a source's first refusal. It doubles each time, up to [`LONGEST`].
@@ -86,25 +86,11 @@ impl Door {
         }
     }
 
-    /// Hashes everything in which an applicant could place a guess.
-    pub(crate) fn claim(&self, applicant: &Applicant) -> Claim {
-        let mut hasher = self.key.build_hasher();
-        applicant.app.as_str().hash(&mut hasher);
-        let app = hasher.finish();
-        applicant
-            .auth
-            .as_ref()
-            .map(|auth| auth.as_cbor())
-            .hash(&mut hasher);
-        applicant.decl.to_payload().as_cbor().hash(&mut hasher);
-        // That header is a new nonce in each handshake.
-        let headers = applicant
-            .headers
-            .iter()
-            .filter(|(name, _)| *name != "sec-websocket-key");
-        headers.for_each(|header| header.hash(&mut hasher));
-        let credential = hasher.finish();
-        Claim { app, credential }
+    pub(crate) fn claim(&self, app: &AppId, guess: impl Hash) -> Claim {
+        Claim {
+            app: self.key.hash_one(app.as_str()),
+            credential: self.key.hash_one(guess),
+        }
     }
 
     /// Unless the claim is exempt, waits as long as too many refusals are delayed. Returns `None` if too many wait.

@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 
 use nacp_jobs::HoldId;
 use nacp_net::Target;
-use nacp_proto::AppId;
+use nacp_proto::{AppId, Payload};
 
-use super::attempt::Dial;
+use super::supplier::Supplier;
 use crate::connect_error::ConnectError;
 use crate::mutex::Mutex;
 
@@ -20,7 +20,14 @@ pub(crate) struct Forever {
     /// Why the app is not online.
     pub(crate) error: Mutex<Option<Arc<ConnectError>>>,
     /// A later `connect` that has registered at these addresses, for its credentials.
-    pub(crate) renewal: Mutex<Option<Box<(Target, Dial)>>>,
+    pub(crate) renewal: Mutex<Option<Box<Renewal>>>,
+}
+
+pub(crate) struct Renewal {
+    pub(crate) target: Target,
+    pub(crate) auth: Option<Payload>,
+    pub(crate) auth_with: Option<Supplier<Payload>>,
+    pub(crate) http_headers_with: Option<Supplier<Target>>,
 }
 
 impl Forever {

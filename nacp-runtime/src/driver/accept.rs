@@ -108,7 +108,8 @@ async fn judge(driver: &Driver, applicant: &Applicant) -> Admission {
         return decide(driver, applicant).await;
     }
     let door = driver.refusals.door(source);
-    let Some(entry) = door.enter(door.claim(applicant)).await else {
+    let claim = door.claim(&applicant.app, applicant.guess());
+    let Some(entry) = door.enter(claim).await else {
         return Verdict::Later.into();
     };
     let admission = decide(driver, applicant).await;

@@ -21,6 +21,7 @@ use crate::connect_error::ConnectError;
 use crate::dialler::Reconnector;
 use crate::dialler::attempt::{Attempt, Credentials, Dial};
 use crate::dialler::backoff::{Backoff, random};
+use crate::dialler::forever::Renewal;
 use crate::reconnect::Reconnect;
 use crate::wakes::Wakes;
 
@@ -175,7 +176,13 @@ fn keep_online(
             let is_renewal = attempt.reconnect.is_enabled && attempt.has_registered();
             if is_renewal && loses_nothing && forever.is_at(&target) {
                 present.credentials = credentials;
-                let unused = forever.renewal.lock().replace(Box::new((target, dial)));
+                let renewal = Renewal {
+                    target,
+                    auth: dial.auth,
+                    auth_with: dial.auth_with,
+                    http_headers_with: dial.http_headers_with,
+                };
+                let unused = forever.renewal.lock().replace(Box::new(renewal));
                 wakes.call(|| drop(unused));
             }
             return;

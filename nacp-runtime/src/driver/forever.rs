@@ -247,11 +247,11 @@ impl Task {
     /// Adopts the credentials of a later `connect`.
     fn renew(&mut self) {
         let renewal = self.forever.renewal.lock().take();
-        if let Some((target, dial)) = renewal.map(|it| *it) {
-            self.target = target;
-            self.dial.auth = dial.auth;
-            self.dial.auth_with = dial.auth_with;
-            self.dial.http_headers_with = dial.http_headers_with;
+        if let Some(renewal) = renewal {
+            self.target = renewal.target;
+            self.dial.auth = renewal.auth;
+            self.dial.auth_with = renewal.auth_with;
+            self.dial.http_headers_with = renewal.http_headers_with;
         }
     }
 

@@ -5,7 +5,6 @@ use std::time::Instant;
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
-use super::moving::Vacancy;
 use crate::ids::CallId;
 use crate::io::Outstanding;
 use crate::sorted::SortedSet;
@@ -18,6 +17,22 @@ pub(super) enum Presence {
     Absent(Instant),
     /// Unreachable for longer than the failover delay.
     Expired,
+}
+
+/// What is known of a worker's free slots.
+#[derive(Debug, Default)]
+pub(super) enum Vacancy {
+    #[default]
+    Unknown,
+    Asked(Outstanding),
+    /// It responds when that changes.
+    Full(Outstanding),
+    /// These jobs are on their way back, to go to it.
+    Expecting(Vec<CallId>, Instant),
+    /// It is not asked until then.
+    Resting(Instant),
+    /// It is a hub, or does not know the question.
+    Untold,
 }
 
 /// An unanswered `NApp.locate`.

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use nacp_link::Settlement;
 use nacp_proto::AppId;
 
-use super::candidate::{Candidate, Presence};
+use super::candidate::{Candidate, Presence, Vacancy};
 use super::task::{Attempt, Position};
 use super::{Context, Group, lookup};
 use crate::ids::CallId;
-use crate::io::{Io, Outstanding, Purpose};
+use crate::io::{Io, Purpose};
 use crate::wire::{self, Locate};
 
 /// How many workers are asked at a time, besides one for each task that waits for the responses.
@@ -24,22 +24,6 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// How long a slot must have been free, in milliseconds, by the number of earlier moves. A job that arrives too late has lost
 /// its place, so it must not chase the gaps between the requests of other callers.
 const SLOT_FREE_MS: [u32; 7] = [1, 100, 200, 400, 800, 1600, 3200];
-
-/// What is known of a worker's free slots.
-#[derive(Debug, Default)]
-pub(super) enum Vacancy {
-    #[default]
-    Unknown,
-    Asked(Outstanding),
-    /// It responds when that changes.
-    Full(Outstanding),
-    /// These jobs are on their way back, to go to it.
-    Expecting(Vec<CallId>, Instant),
-    /// It is not asked until then.
-    Resting(Instant),
-    /// It is a hub, or does not know the question.
-    Untold,
-}
 
 impl Vacancy {
     pub(super) const fn deadline(&self) -> Option<Instant> {

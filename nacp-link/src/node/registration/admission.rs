@@ -4,9 +4,8 @@ use std::collections::VecDeque;
 
 use slotmap::SlotMap;
 
-use super::Via;
 use crate::ids::LinkKey;
-use crate::node::routing::Introduced;
+use crate::node::routing::{Introduced, Via};
 use crate::{AuthorizeId, PeerId};
 
 /// With this many pending decisions, introductions are dropped. Their senders retry.

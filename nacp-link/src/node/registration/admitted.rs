@@ -1,9 +1,10 @@
 //! The terms on which each link was admitted.
 
-use nacp_proto::{Instance, Text};
+use nacp_proto::Text;
 use slotmap::SecondaryMap;
 
 use crate::ids::LinkKey;
+use crate::node::routing::Via;
 use crate::{PolicyValue, Terms};
 
 /// Introductions rotate through the gateways. Beyond this many, the policy is asked again.
@@ -18,13 +19,6 @@ struct Entry {
     value: Option<PolicyValue>,
     /// The policy's latest terms for processes behind gateways, newest first. They apply if the link comes online with one.
     offers: Vec<(Via, Terms)>,
-}
-
-/// A process behind a gateway.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Via {
-    pub(crate) gateway: LinkKey,
-    pub(crate) instance: Instance,
 }
 
 impl Admitted {

@@ -21,6 +21,13 @@ pub(crate) struct Introduced {
     pub(crate) stamp: Stamp,
 }
 
+/// A process behind a gateway.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Via {
+    pub(crate) gateway: LinkKey,
+    pub(crate) instance: Instance,
+}
+
 impl Node {
     /// Sends an introduction through `by`, or else through the next gateway in round-robin order.
     pub(crate) fn send_introduction(&mut self, key: LinkKey, by: Option<LinkKey>) {
