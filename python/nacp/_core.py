@@ -79,7 +79,7 @@ class Core:
 
         return Operation(self.node.start(encode(settings, "options"), handlers), read)
 
-    def connect(self, target: str, keep_trying: bool, forever: bool) -> Operation[str]:
+    def connect(self, target: str, keep_trying: bool, forever: bool = False) -> Operation[str]:
         def read(cbor: bytes) -> str:
             peer, is_gateway = decode(cbor)
             self.dialled, self.to = peer, None if is_gateway else peer
