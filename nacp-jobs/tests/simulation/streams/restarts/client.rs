@@ -61,7 +61,7 @@ impl Process {
             target: plan.kind.name().into(),
             payload: argument(index),
             limit: plan.timeout.map(Duration::from_millis),
-            key: plan.has_key.then(|| Text::new(&format!("key-{index}"))),
+            key: plan.has_key.then(|| Text::new(format!("key-{index}"))),
             headers: Headers::default(),
         };
         match plan.kind {
