@@ -29,11 +29,18 @@ export function flowOf(channel) {
 class Flow {
   /** When a part of a transfer last arrived. */
   receivedAt = -Infinity;
+  /** When anything last arrived. */
+  heardAt = -Infinity;
+  /** Bytes sent so far whose arrival neither an ACK nor a receipt reports, such as those of events. */
+  unreported = 0;
   #sentAt = -Infinity;
   /** The bytes that the socket had taken at the last look, if more were waiting then. */
   #taken = Infinity;
   /** Written bytes that an ACK has shown to have arrived. */
   #confirmed = 0;
+  #confirmedAt = -Infinity;
+  /** The part of `unreported` that the ACK of a later message has shown to have arrived. */
+  #confirmedUnreported = 0;
   /** @type {number | undefined} When the incomplete message is next due a receipt. */
   #receiptDue;
   #connection;
@@ -63,7 +70,8 @@ class Flow {
    * @param {boolean} isPartial Whether it continues something that is incomplete.
    */
   received(length, isPartial) {
-    if (isPartial || length >= MIN_BULK) this.receivedAt = performance.now();
+    this.heardAt = performance.now();
+    if (isPartial || length >= MIN_BULK) this.receivedAt = this.heardAt;
   }
 
   /** Notes bytes that may leave a message incomplete. Returns whether its sender is due a receipt. */
@@ -84,9 +92,26 @@ class Flow {
     this.#sentAt = performance.now();
   }
 
-  /** @param {number} position The value of `written` behind a message that has been acknowledged. */
-  confirm(position) {
-    this.#confirmed = Math.max(this.#confirmed, position);
+  /** @param {{ end: number, unreported: number }} message The values of `written` and `unreported` behind a message that has been acknowledged. */
+  confirm({ end, unreported }) {
+    if (end > this.#confirmed) [this.#confirmed, this.#confirmedAt] = [end, this.heardAt];
+    this.#confirmedUnreported = Math.max(this.#confirmedUnreported, unreported);
+  }
+
+  /**
+   * Returns whether the bytes before a position are known to have left this side's connection.
+   * @param {number} position
+   */
+  hasPassed(position) {
+    return this.#confirmed > position;
+  }
+
+  /**
+   * Returns when an ACK last showed that the backlog before a position drains.
+   * @param {number} position
+   */
+  approachedAt(position) {
+    return this.hasPassed(position) ? -Infinity : this.#confirmedAt;
   }
 
   /** Returns when sending last advanced. Only bytes that had to wait count, since a socket with room takes them even if its peer is gone. */
@@ -102,6 +127,19 @@ class Flow {
    * @param {number} position
    */
   hiddenBefore(position) {
-    return Math.min(Math.max(Math.ceil((position - this.#confirmed) / MIB), 1), MAX_HIDDEN);
+    return hidden(position - this.#confirmed);
   }
+
+  /**
+   * Like `hiddenBefore`, but counts only what causes no sign of life as it drains.
+   * @param {number} unreported An earlier value of `unreported`.
+   */
+  unreportedBefore(unreported) {
+    return hidden(unreported - this.#confirmedUnreported);
+  }
+}
+
+/** @param {number} bytes */
+function hidden(bytes) {
+  return Math.min(Math.max(Math.ceil(bytes / MIB), 1), MAX_HIDDEN);
 }

@@ -5,7 +5,7 @@
 import { backgroundTimer } from "../base/timer.js";
 
 /** Milliseconds without progress. With the default ACK timeout, a silent connection is noticed after 12.5 s. */
-const LULL = 2500;
+export const LULL = 2500;
 
 export class Lull {
   /** @type {ReturnType<typeof setTimeout> | undefined} */

@@ -4,6 +4,7 @@
 import { FULL } from "../transport/channel.js";
 import { MIB, MIN_BULK, flowOf } from "./flow.js";
 import { frames } from "../wire/frames.js";
+import { LULL } from "./lull.js";
 import { Deadline } from "../base/timer.js";
 
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
@@ -12,6 +13,10 @@ const RELAY_WINDOW = 4 * MIB;
 const INTERLUDE_BYTES = 256 << 10;
 /** Milliseconds between looks at a socket with waiting bytes. Its progress is dated by the look that sees it. */
 const SOCKET_POLL = 2000;
+/** The same through a gateway, where a lull, a check and the gateway's own probe follow, all within 15 s. */
+const RELAY_POLL = 250;
+/** The least milliseconds between a look and the one that finds a record overdue. */
+const MIN_LOOK = 1000;
 
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
@@ -28,7 +33,7 @@ export class Outbox {
   #chunk;
   #window;
   #peer;
-  /** The heartbeat that awaits its ACK, as `{ id, sentAt, end }`. It is timed like a record, but never replayed. */
+  /** The heartbeat that awaits its ACK, as `{ id, sentAt, askedAt, end, unreported }`. It is timed like a record, but never replayed. */
   #probe;
   /** The connection, while it takes no more. */
   #full;
@@ -38,6 +43,12 @@ export class Outbox {
   /** Through a gateway: when it last sent a receipt in the app's name, and when the oldest record was last seen waiting in the relay. */
   #receiptAt = -Infinity;
   #relayedAt = -Infinity;
+  /** Through a gateway: when the app's last message arrived, and when the last marker and the last check were due. */
+  #heardAt = -Infinity;
+  #markedAt = -Infinity;
+  #checkedAt = -Infinity;
+  /** When the oldest record was last acknowledged. What follows it may have waited behind it. */
+  #advancedAt = -Infinity;
   /** The heartbeat that follows an overdue record through a gateway, as `{ id, bytes, record, hasArrived }`. */
   #marker;
 
@@ -48,6 +59,8 @@ export class Outbox {
 
   /** Called when nothing was acknowledged for `ackTimeout` milliseconds. */
   onstalled;
+  /** Called when an upload through a gateway has shown no progress for a while, so that a check is due. */
+  onlull;
   /** Called when all has gone out. */
   onempty;
   /** Returns frames to send between those of one message through a gateway. */
@@ -89,7 +102,7 @@ export class Outbox {
   isDelayed(sentAt) {
     if (!this.#channel) return false;
     const oldest = this.#oldest;
-    return performance.now() - this.#movedAt(sentAt) < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+    return performance.now() - this.#movedAt({ sentAt, end: oldest?.end ?? -Infinity }) < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
   }
 
   /** The peer, or its gateway in its name, has reported that a slow transfer advances. */
@@ -100,8 +113,21 @@ export class Outbox {
 
   /** Applies the ACK timeout to a heartbeat that was written directly to the connection. */
   expectAck(id) {
-    this.#probe = { id, sentAt: performance.now(), end: this.#flow?.written ?? 0 };
+    const [now, flow] = [performance.now(), this.#flow];
+    this.#probe = { id, sentAt: now, askedAt: now, end: flow?.written ?? 0, unreported: flow?.unreported ?? 0 };
     this.#startWatch();
+  }
+
+  /**
+   * Gives the awaited heartbeat only `limit` milliseconds, if the connection has then been silent for a whole ACK timeout.
+   * @param {number} limit
+   */
+  hastenProbe(limit) {
+    const askedAt = performance.now() + limit - this.ackTimeout;
+    if (!this.#probe || this.#probe.askedAt <= askedAt) return;
+    this.#probe.askedAt = askedAt;
+    this.#watch?.cancel();
+    this.#watch = new Deadline(this.#look, Math.min(limit, this.#lookInterval));
   }
 
   /** Times the awaited heartbeat from the peer's latest message, because its ACK may wait behind a transfer. */
@@ -111,6 +137,7 @@ export class Outbox {
 
   /** A message of the peer has arrived. */
   handleMessage() {
+    if (this.#channel?.gateway) this.#heardAt = this.#flow.heardAt;
     if (this.#probe?.isExtended) this.#probe.sentAt = performance.now();
   }
 
@@ -143,13 +170,13 @@ export class Outbox {
   /** It has been acknowledged, or will never be for this reason. */
   take(id, reason) {
     if (this.#probe && id === this.#probe.id) {
-      this.#flow?.confirm(this.#probe.end);
+      this.#flow?.confirm(this.#probe);
       this.#probe = undefined;
     }
     if (this.#marker && id === this.#marker.id) this.#marker.hasArrived = true;
     const record = this.#records.get(id);
     if (!record) return;
-    if (!reason && this.#out.has(record)) this.#flow.confirm(record.end);
+    if (!reason && this.#out.has(record)) this.#confirm(record);
     this.#remove(record);
     record.settle?.(reason, record.sentTo);
     this.#pump();
@@ -198,7 +225,7 @@ export class Outbox {
 
   unbind() {
     this.#channel = this.#flow = this.#full = this.#upload = this.#probe = this.#marker = undefined;
-    this.#receiptAt = -Infinity;
+    this.#receiptAt = this.#markedAt = -Infinity;
     this.#watch?.cancel();
     this.#watch = undefined;
     this.#out.clear();
@@ -210,6 +237,13 @@ export class Outbox {
       record.frames = undefined;
       this.waitingBytes += record.message.length;
     }
+  }
+
+  /** The ACK of a later message excuses nothing, since a gateway may have dropped the earlier one. */
+  #confirm(record) {
+    const [oldest] = this.#out.keys();
+    if (record === oldest && record.end <= (this.#probe?.end ?? Infinity)) this.#advancedAt = this.#flow.heardAt;
+    this.#flow.confirm(record);
   }
 
   #remove(record) {
@@ -230,8 +264,7 @@ export class Outbox {
     if (this.#full) return;
     for (const record of this.#waiting) {
       if (!this.#channel || (record.isReliable && !this.#fitsWindow(record))) return;
-      if (!record.frames) record.start = this.#flow.written;
-      record.frames ??= frames(record.message, this.#chunk);
+      if (!record.frames) this.#begin(record);
       let sinceInterlude = 0;
       for (let next = record.frames.next(); !next.done; next = record.frames.next()) {
         if (this.#channel.gateway && sinceInterlude >= INTERLUDE_BYTES) {
@@ -250,6 +283,13 @@ export class Outbox {
     if (this.#channel) this.onempty?.();
   };
 
+  #begin(record) {
+    if (!record.isReliable || record.hasStalled) this.#flow.unreported += record.message.length;
+    record.start = this.#flow.written;
+    record.unreported = this.#flow.unreported;
+    record.frames = frames(record.message, this.#chunk);
+  }
+
   #fitsWindow({ message }) {
     if (!this.#channel.gateway) return this.#out.size < this.#window;
     // A gateway can lose a single ACK. The receiver must still remember that message when it is replayed.
@@ -260,6 +300,17 @@ export class Outbox {
   /** Early releases with wire 2 send no receipts, so a record that has timed out does not rely on them again. */
   #expectsReceipts({ isReliable, hasStalled }) {
     return isReliable && !hasStalled && !this.#channel.gateway && this.#peer.wire >= 2;
+  }
+
+  /** The wire level of the app at the other end of the connection. */
+  get #nextWire() {
+    return (this.#channel.gateway?.peer ?? this.#peer).wire;
+  }
+
+  /** Whether every hop to the app reports slow transfers, so that a live route is never silent for long. */
+  get #isReported() {
+    const [record] = this.#out.keys();
+    return this.#peer.wire >= 2 && this.#nextWire >= 2 && !record?.hasStalled;
   }
 
   #pauseWithin(record) {
@@ -290,8 +341,8 @@ export class Outbox {
     this.#out.set(record, performance.now());
     this.#outBytes += record.message.length;
     record.position = this.#position++;
-    // What waits in a relay has not been written to the connection yet.
-    record.end = this.#flow.written + (this.#channel.gateway ? this.#channel.unsent : 0);
+    // What waits in the relays has not been written to the connection yet.
+    record.end = this.#flow.written + (this.#channel.gateway ? this.#channel.backlog : 0);
     record.relayEnd = this.#channel.written;
     this.#startWatch();
   }
@@ -303,7 +354,10 @@ export class Outbox {
   }
 
   get #lookInterval() {
-    return this.#channel?.unsent >= MIN_BULK && !this.#channel.gateway && this.#peer.wire >= 2 ? Math.min(SOCKET_POLL, this.ackTimeout) : this.ackTimeout;
+    const channel = this.#channel;
+    if (!channel || this.#peer.wire < 2) return this.ackTimeout;
+    if (!channel.gateway) return channel.unsent >= MIN_BULK ? Math.min(SOCKET_POLL, this.ackTimeout) : this.ackTimeout;
+    return Math.min(channel.gateway.channel?.unsent >= MIN_BULK ? RELAY_POLL : LULL, this.ackTimeout);
   }
 
   /** What has waited longest for its ACK, as `{ record, sentAt, end }`. The bytes up to `end` may drain unseen. */
@@ -315,21 +369,23 @@ export class Outbox {
   }
 
   /** Returns when a transfer that may be delaying the ACK of a message last advanced. */
-  #movedAt(sentAt) {
+  #movedAt({ sentAt, end }) {
     const [flow, channel] = [this.#flow, this.#channel];
-    if (!channel.gateway) return Math.max(flow.lookAtSending(), flow.receivedAt);
+    const sending = Math.max(flow.lookAtSending(), flow.approachedAt(end));
+    if (!channel.gateway) return Math.max(sending, flow.receivedAt, this.#advancedAt);
     const [record] = this.#out.keys();
     if (channel.written - channel.unsent < record?.relayEnd) this.#relayedAt = performance.now();
     // The gateway's connection says nothing of the app, so the traffic of others must not excuse a silent one for ever.
-    const shared = Math.max(flow.lookAtSending(), flow.isReceiving ? flow.receivedAt : -Infinity);
-    const excused = Math.min(shared, Math.max(sentAt, this.#relayedAt) + this.grace);
+    const shared = Math.max(flow.hasPassed(end) ? -Infinity : sending, flow.isReceiving ? flow.receivedAt : -Infinity);
+    const excused = Math.max(Math.min(shared, Math.max(sentAt, this.#relayedAt) + this.grace), this.#advancedAt);
     return this.#marker?.hasArrived ? excused : Math.max(excused, this.#receiptAt);
   }
 
   /** Sends a marker after the oldest record while receipts defer its timeout. If the marker arrives first, the gateway has dropped it. */
-  #mark() {
-    const [record] = this.#out.keys();
-    if (!record || performance.now() - this.#receiptAt >= this.ackTimeout) return;
+  #mark(now) {
+    const [[record, sentAt] = []] = this.#out;
+    if (!record || now - this.#receiptAt >= this.ackTimeout || now - Math.max(sentAt, this.#markedAt) < this.ackTimeout) return;
+    this.#markedAt = now;
     this.#marker ??= { ...this.encodeMarker(), record, hasArrived: false };
     for (const frame of frames(this.#marker.bytes, this.#chunk)) this.#channel.send(frame);
   }
@@ -339,18 +395,43 @@ export class Outbox {
     return Math.max(this.#flow.hiddenBefore(end), this.#channel.gateway ? Math.ceil(this.#outBytes / MIB) : 1);
   }
 
+  /** When silence ends the wait for the heartbeat. The size of the backlog does not count, since a live route reports its progress. */
+  get #probeDeadline() {
+    const probe = this.#probe;
+    if (!probe || !this.#isReported) return Infinity;
+    const heardAt = this.#channel.gateway ? this.#heardAt : this.#flow.heardAt;
+    const silentSince = Math.max(probe.askedAt, heardAt, this.#movedAt(probe));
+    return silentSince + this.#flow.unreportedBefore(probe.unreported) * this.ackTimeout;
+  }
+
+  /**
+   * Returns when a check is due. An upload through a gateway has several timeouts, because receipts do not cross a fabric. But a
+   * heartbeat overtakes it there, and so tells a slow route from a silent one.
+   * @param {{ end: number }} oldest
+   * @param {number} movedAt
+   */
+  #checkDue(oldest, movedAt) {
+    if (this.#probe || !this.#channel.gateway || !this.#isReported || this.#scale(oldest) === 1) return Infinity;
+    return Math.max(movedAt, this.#heardAt, this.#checkedAt) + LULL;
+  }
+
   /** Whether the oldest has been out for too long. */
   #look = () => {
     this.#watch = undefined;
     const oldest = this.#oldest;
     if (!oldest || !this.#channel) return;
-    const deadline = Math.max(oldest.sentAt, this.#movedAt(oldest.sentAt)) + this.#scale(oldest) * this.ackTimeout;
-    const left = Math.min(deadline - performance.now(), this.#lookInterval);
-    if (left <= 0) {
+    const movedAt = Math.max(oldest.sentAt, this.#movedAt(oldest));
+    const [deadline, probeDeadline, now] = [movedAt + this.#scale(oldest) * this.ackTimeout, this.#probeDeadline, performance.now()];
+    if (Math.min(deadline, probeDeadline) <= now) {
       if (oldest.record) oldest.record.hasStalled = true;
       return void this.onstalled?.();
     }
-    this.#mark();
-    this.#watch = new Deadline(this.#look, Math.max(left, 1000));
+    this.#mark(now);
+    const checkDue = this.#checkDue(oldest, movedAt);
+    const next = Math.min(Math.max(deadline, now + MIN_LOOK), probeDeadline, checkDue > now ? checkDue : Infinity);
+    this.#watch = new Deadline(this.#look, Math.min(next - now, this.#lookInterval));
+    if (checkDue > now) return;
+    this.#checkedAt = now;
+    this.onlull?.();
   };
 }

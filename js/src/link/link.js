@@ -93,6 +93,7 @@ export class Link extends Queries {
       this.#warn("nacp:internal:ack:warning", "timeout");
       this.lose("ack-timeout");
     };
+    sender.outbox.onlull = () => this.#check();
     sender.outbox.onempty = () => this.#responder.catchUp();
     // A gateway forwards only whole messages, so a hub would hear nothing during an upload, and end the lease.
     sender.outbox.interlude = () => (this.isLessor ? sender.controlFrames(...this.#heartbeat.request) : []);
@@ -319,6 +320,12 @@ export class Link extends Queries {
   challenge() {
     if (this.isTransferring(TAKEOVER_PROBE)) this.#check();
     else if (this.state === "online") this.isAlive();
+  }
+
+  /** Like `challenge`, after a link behind this gateway has timed out. An upload that has shown no progress since is no excuse. */
+  suspect() {
+    this.challenge();
+    this.#sender.outbox.hastenProbe(TAKEOVER_PROBE);
   }
 
   /** Like `probe`, during a transfer (specification, rule 4.7.6). */

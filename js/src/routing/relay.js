@@ -14,6 +14,8 @@ import { Queue } from "../base/collections.js";
 export class Uplink {
   /** @type {Queue<{ frame: Uint8Array, onsent: () => void }>} */
   #queue = new Queue();
+  /** The bytes in that queue. */
+  unsent = 0;
   #isBlocked = false;
   #channel;
 
@@ -34,6 +36,7 @@ export class Uplink {
    */
   push(frame, onsent) {
     this.#queue.push({ frame, onsent });
+    this.unsent += frame.length;
     if (!this.#isBlocked) this.#flush();
   }
 
@@ -42,6 +45,7 @@ export class Uplink {
     while (this.#channel.unsent < FULL) {
       const next = this.#queue.shift();
       if (!next) return void (this.#isBlocked = false);
+      this.unsent -= next.frame.length;
       this.#channel.send(next.frame);
       next.onsent();
     }
@@ -62,6 +66,11 @@ export class Relay {
   constructor(uplink) {
     this.#uplink = uplink;
     this.gateway = uplink.gateway;
+  }
+
+  /** Bytes of all links that wait for the connection. */
+  get backlog() {
+    return this.#uplink.unsent;
   }
 
   /** @param {Uint8Array} frame */
@@ -86,6 +95,6 @@ export class Relay {
    * @param {string} reason
    */
   close(reason) {
-    if (reason === "ack-timeout" || reason === "heartbeat-timeout") this.gateway.challenge();
+    if (reason === "ack-timeout" || reason === "heartbeat-timeout") this.gateway.suspect();
   }
 }
