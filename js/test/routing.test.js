@@ -386,3 +386,21 @@ for (const [rule, responses, expected] of [
     assert.deepEqual(handled, expected);
   });
 }
+
+for (const [what, end] of [
+  ["link", (link) => link.drop("peer-gone")],
+  ["session", (link, reach) => (link.lose("disconnected"), reach(native("2")))],
+]) {
+  test(`9.2.13: a list is charged to its peer until the ${what} ends`, async (t) => {
+    const { reach } = await setUp(t);
+    const link = await reach({ ...LISTED, open: range(256).map(String) });
+    const { account } = link;
+    const charged = () => {
+      account.set("declaration", 0);
+      return account.bytes;
+    };
+    assert.equal(charged(), 256 * 510);
+    await end(link, reach);
+    assert.equal(charged(), 0);
+  });
+}

@@ -3,6 +3,7 @@
 // This import comes first, because it replaces globals that the package reads when it loads.
 import { Simulator, cut } from "./simulator.js";
 import { WebChannel } from "../../src/transport/channel.js";
+import { PROTOCOL } from "../../src/base/limits.js";
 import { NApp } from "../../nacp.js";
 import { Gateway } from "./gateway.js";
 import { CheckedJob } from "./stream-oracle.js";
@@ -10,6 +11,8 @@ import { CheckedJob } from "./stream-oracle.js";
 /** Milliseconds in which all jobs must end. The grace period is longer, so a link dies only by a `restart` or a `drop`. */
 const RECOVERY = 600_000;
 const SETTINGS = { grace: 2 * RECOVERY, connectTimeout: Infinity, ackTimeout: 3000, heartbeatInterval: 20_000 };
+/** What an app is charged for each request that its peer has listed as open: the longest id, at two bytes a character. */
+const LISTED_ID_BYTES = 2 * PROTOCOL.maxIdBytes;
 
 export class StreamWorld extends Simulator {
   #hosts = {};
@@ -76,6 +79,15 @@ export class StreamWorld extends Simulator {
   }
 }
 
+/** Shows the oracle what has arrived. */
+class ObservedApp extends NApp {
+  lastDecoded;
+
+  decode(bytes, budget) {
+    return (this.lastDecoded = super.decode(bytes, budget));
+  }
+}
+
 /** One run of an app that both calls and serves. */
 class Host {
   isKilled = false;
@@ -83,6 +95,8 @@ class Host {
   #app;
   /** The accounts of its links, which may be charged after they are closed. */
   #accounts = new Set();
+  /** The peer's open requests, which rule 9.2.13 has the app keep for the session: `{ session, open, until }`. */
+  #listed;
 
   constructor(world, name) {
     const peer = name === "a" ? "b" : "a";
@@ -93,8 +107,9 @@ class Host {
 
   get isIdle() {
     // What a link takes by itself is no leak.
-    for (const account of this.#accounts) for (const gauge of ["ids", "declaration", "open"]) account.set(gauge, 0);
-    return [...this.#accounts].every(({ bytes }) => bytes === 0) && !this.link?.waiting;
+    for (const account of this.#accounts) for (const gauge of ["ids", "declaration"]) account.set(gauge, 0);
+    const expected = (account) => (account === this.link.account ? LISTED_ID_BYTES * (this.#listed?.open.length ?? 0) : 0);
+    return [...this.#accounts].every((account) => account.bytes === expected(account)) && !this.link?.waiting;
   }
 
   run(task) {
@@ -110,14 +125,26 @@ class Host {
     this.#app.accept(new WebChannel(socket));
   }
 
+  /** Follows rule 9.2.13. A link goes online while the message that causes this is handled. */
+  #trackListed({ state }) {
+    if (state === "dropped") this.#listed = undefined;
+    if (state !== "online" || this.#app.lastDecoded.type !== "response") return;
+    const { instance, link, open, until } = this.#app.lastDecoded.payload;
+    const session = `${instance} ${link}`;
+    if (session !== this.#listed?.session) this.#listed = { session, open: [], until: -Infinity };
+    if (open && until > this.#listed.until) this.#listed = { session, open, until };
+  }
+
   async #start(world, name, peer) {
     const { limits, atMost, gateway } = world.plan;
-    const app = (this.#app = new NApp(name, { ...SETTINGS, limits: limits[name] }));
+    const app = (this.#app = new ObservedApp(name, { ...SETTINGS, limits: limits[name] }));
     app.open = (address, signal) => world.network.dial(this, address, signal);
     app.onwarning = ({ reason }) => world.log(`${name} warns: ${reason}`);
     app.onlink = (link) => {
       world.log(`${name} has ${link.app} ${link.state}`);
-      if (link.app === peer) this.#accounts.add((this.link = link).account);
+      if (link.app !== peer) return;
+      this.#accounts.add((this.link = link).account);
+      this.#trackListed(link);
     };
     const serve = (number, { input }) => world.jobs[number].serve(this, input);
     app.stream("both", serve, { takesInput: true, atMost });
