@@ -1,6 +1,8 @@
 // The option `forever`, credentials that change, and changes of network, with the test playing the server.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { test } from "node:test";
 
 import { unreachable } from "../src/base/error.js";
@@ -211,6 +213,19 @@ test("4.1.9: a credential function that throws or hangs fails one dial, and its 
   await advance(10_000);
   assert.match(link.connectionError.message, /function has not returned/);
   assert.equal((await up()).heard[0].payload.auth, "token");
+});
+
+test("4.1.8: the report of a refusal omits the query of the address, which may be a token", async (t) => {
+  const server = createServer((_, response) => response.writeHead(401).end()).listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const address = `ws://127.0.0.1:${server.address().port}/nacp`;
+  const logged = new Promise((resolve) => t.mock.method(console, "warn", resolve));
+  const app = new NApp("app");
+  t.after(() => crash(app));
+  // With headers every version of Node dials through `ws`, which shows the status.
+  await app.connect(`server@${address}?token=secret`, { forever: true, httpHeaders: { "x-client": "test" } });
+  assert.equal(await logged, `nacp: still trying to connect to \`server\`: cannot connect to ${address}: Unexpected server response: 401`);
 });
 
 test("an unusable target rejects at once", async (t) => {

@@ -99,8 +99,9 @@ export class StreamError extends Error {
   }
 }
 
+/** Omits the query of the address, since that may be a token and the message is logged. */
 export function unreachable(address, why) {
-  return new RequestError("unreachable", { error: `cannot connect to ${address}${why}` });
+  return new RequestError("unreachable", { error: `cannot connect to ${address.split("?")[0]}${why}` });
 }
 
 /** The cause of a failed dial that HTTP or TLS has refused: status 401 or 403, or a certificate. */
