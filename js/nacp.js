@@ -205,7 +205,7 @@ export class NApp {
     const links = [...this.#links.values()];
     const leave = (link) => link.disconnect("terminated");
     // A gateway must first carry the last messages to the apps behind it.
-    const inUse = new Set(links.map((link) => link.channel?.gateway).filter(Boolean));
+    const inUse = new Set(links.map((link) => (link.channel ?? this.router.halfOpenBy(link))?.gateway).filter(Boolean));
     await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
     await Promise.all([...inUse].map(leave));
     this.sleeper.close();

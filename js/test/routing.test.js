@@ -310,6 +310,29 @@ for (const [until, end] of [["it is acknowledged", ack], ["the link is dropped",
   });
 }
 
+for (const [how, leave, recipients] of [
+  ["close", (app) => app.close(), ["peer", "gateway"]],
+  ["disconnect", (app) => app.links.get("peer").disconnect(), ["peer"]],
+]) {
+  test(`4.9.5: a ${how} gives back the requests of an app that is online before this one`, async (t) => {
+    const { app, wire, handled, advance } = await setUp(t);
+    const { payload: { link } } = await responseTo(wire, request(wire, "NApp.introduce", native("1")));
+    request(wire, "note", 1);
+    wire.answer = () => {};
+    leave(app);
+    await advance(1000);
+    const unregisters = ofType(wire, "unregister");
+    assert.deepEqual([unregisters.map(({ to }) => to), unregisters[0].payload, handled], [recipients, { link, started: [] }, []]);
+  });
+}
+
+test("4.9.5: an app whose introduction was not answered is sent no unregister", async (t) => {
+  const { app, wire } = await setUp(t);
+  watch(app.reach("peer"));
+  await app.links.get("peer").disconnect();
+  assert.deepEqual(ofType(wire, "unregister"), []);
+});
+
 test("4.9.6: an unregister is not repeated to a foreign app, or on a direct link", async (t) => {
   const { app, wire, reach, advance } = await setUp(t);
   const link = await reach({});

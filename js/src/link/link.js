@@ -171,6 +171,7 @@ export class Link extends Queries {
 
   /** Says goodbye: nothing is kept, and the app is not dialled any more. */
   async disconnect(reason = "no-route") {
+    this.#napp.router.leaveHalfOpen(this);
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
     if (this.state === "online") await this.#unregister();

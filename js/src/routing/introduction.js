@@ -28,6 +28,8 @@ export class Introduction {
   /** @type {Uplink | undefined} The gateway of the latest introduction. */
   uplink;
   isUnanswered = false;
+  /** @type {Uplink | undefined} The gateway through which this app has answered the app's own introduction, until the link is online. */
+  halfOpenBy;
   /** @type {WeakSet<Uplink>} Gateways that do not know the app. */
   noRoute = new WeakSet();
   /** @type {string | undefined} The reason of the latest refusal. */
@@ -114,7 +116,7 @@ export class Introduction {
 
   /** Stops retrying, and returns the buffered messages. */
   finish() {
-    this.failures = undefined;
+    this.failures = this.halfOpenBy = undefined;
     clearTimeout(this.#timer);
     return this.#takeEarly();
   }

@@ -120,6 +120,26 @@ export class Router {
   }
 
   /**
+   * Returns the uplink through which an app may be online with a new link that is not online here yet.
+   * @param {Link} link
+   */
+  halfOpenBy(link) {
+    const uplink = link.state === "dropped" ? this.#introductions.get(link)?.halfOpenBy : undefined;
+    return uplink && this.#uplinks.get(uplink.gateway) === uplink ? uplink : undefined;
+  }
+
+  /**
+   * Tells such an app that none of its requests has started (specification, rule 4.9.5).
+   * @param {Link} link
+   */
+  leaveHalfOpen(link) {
+    const uplink = this.halfOpenBy(link);
+    if (!uplink) return;
+    const message = this.#napp.message("unregister", link.app, {}, { link: link.id, started: [] });
+    this.#send(uplink, { ...message, id: unqueuedId(message.id) });
+  }
+
+  /**
    * Stops looking for an app.
    * @param {Link} link
    */
@@ -276,6 +296,7 @@ export class Router {
       if (introduction.uplink !== uplink) introduction.restart();
     }
     if (!introduction.isUnanswered) this.#introduce(link, uplink);
+    introduction.halfOpenBy = uplink;
     respond();
   }
 
