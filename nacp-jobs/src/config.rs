@@ -4,6 +4,9 @@ use std::time::Duration;
 
 pub(crate) const DEFAULT_FAILOVER_DELAY: Duration = Duration::from_secs(3);
 
+/// The longest delay between two dials of an app that has jobs. It leaves 1 s of the default failover delay to register.
+pub(crate) const WORKER_REDIAL: Duration = Duration::from_secs(2);
+
 /// Options of an [`Endpoint`](crate::Endpoint).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

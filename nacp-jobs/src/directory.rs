@@ -55,8 +55,6 @@ struct Gateway {
     is_complete: bool,
     /// Whether it has unregistered, and is kept only to explain the absence of its members.
     has_left: bool,
-    /// Until when its members may be returning from its outage.
-    returning_until: Option<Instant>,
     request: Option<Outstanding>,
     failures: u32,
     alarm: Alarm,
@@ -160,14 +158,6 @@ impl Directory {
     /// Returns when this app last started, reconnected or resumed. Workers may have been returning since.
     pub(crate) const fn reconnected_at(&self) -> Instant {
         self.reconnected_at
-    }
-
-    /// Returns until when apps may be returning from the outage of a gateway, which this app need not have witnessed.
-    pub(crate) fn returning_until(&self) -> Option<Instant> {
-        self.gateways
-            .values()
-            .filter_map(|gateway| gateway.returning_until)
-            .max()
     }
 
     /// Returns when an app with jobs last became unreachable.
@@ -372,9 +362,6 @@ impl Directory {
         let Some(gateway) = self.gateways.get_mut(name) else {
             return;
         };
-        if let Some(ms) = page.returning_ms {
-            gateway.returning_until = Some(io.after(Duration::from_millis(ms).min(RETURN_TIME)));
-        }
         let mut changes = Vec::new();
         if page.is_reset {
             gateway.bytes = 0;

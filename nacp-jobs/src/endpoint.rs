@@ -17,7 +17,7 @@ use nacp_link::{Answer, Node, Refused, RunningId, Token, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 
 use crate::caller::CallerInputs;
-use crate::config::Config;
+use crate::config::{Config, WORKER_REDIAL};
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, DispatcherInputs, Parts};
 use crate::effect::Outcome;
@@ -80,7 +80,7 @@ impl Endpoint {
         node.report_unstarted();
         let (limits, window) = (config.clone(), config.stream_window);
         Self {
-            feed: node.is_gateway().then(|| Box::new(Feed::new(now, unix))),
+            feed: node.is_gateway().then(|| Box::new(Feed::new(unix))),
             io: Io::new(node, now),
             worker: lazy(move || Worker::new(limits, now, unix)),
             hub: None,
@@ -175,6 +175,13 @@ impl Endpoint {
     /// instead, because restored jobs have started before the app could connect.
     pub const fn awaits_routes(&self) -> bool {
         self.startup.is_active()
+    }
+
+    /// Returns how long the driver should wait at most between two dials, if this app has jobs or outcomes. A dispatcher that is
+    /// new since their gateway's restart does not know of them, and waits only for its failover delay.
+    pub fn max_redial_delay(&self) -> Option<Duration> {
+        let has_work = LazyLock::get(&self.worker).is_some_and(|worker| worker.has_work());
+        has_work.then_some(WORKER_REDIAL)
     }
 
     /// Reports that the app has begun (`true`) or ended (`false`) an attempt to connect.

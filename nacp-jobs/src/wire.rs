@@ -269,9 +269,6 @@ pub(crate) struct Page {
     #[serde(default)]
     pub(crate) has_more: bool,
     pub(crate) read: Seen,
-    /// For how long apps may still be returning from an outage of the gateway.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) returning_ms: Option<u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -99,6 +99,11 @@ impl Worker {
         !self.lifecycle.is_serving()
     }
 
+    /// Returns whether it has a job or an outcome, which a dispatcher would run again if it could not ask.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.jobs.is_empty() || !self.outcomes.is_empty()
+    }
+
     pub(crate) fn store_error(&self) -> Option<&str> {
         if self.lifecycle.is_abandoned() {
             return Some("a write failed during shutdown");

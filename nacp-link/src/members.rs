@@ -88,11 +88,6 @@ impl Members {
         }
     }
 
-    /// Returns whether no app is online.
-    pub fn is_empty(&self) -> bool {
-        self.changes.len() == self.gone
-    }
-
     /// Records that an app connected, changed its declarations or disconnected.
     pub fn changed(&mut self, app: &AppId, is_online: bool) {
         let before = self.changes.get(app).copied();

@@ -5,8 +5,8 @@ use std::time::Duration;
 /// Whether a dialled app is redialled when its connection ends, until `NApp::disconnect` is called.
 ///
 /// Attempts use exponential backoff with full jitter, so that apps that lost the same peer do not all return at once. The delay
-/// doubles up to 4 s, and is reset once a connection outlasts it. There is no further attempt after `version-mismatch`,
-/// `unauthorized` or `dual-gateway`, except under `Connect::forever`.
+/// doubles up to 4 s, or 2 s while the app has jobs or their outcomes, and is reset once a connection outlasts it. There is no
+/// further attempt after `version-mismatch`, `unauthorized` or `dual-gateway`, except under `Connect::forever`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reconnect {
     pub(crate) is_enabled: bool,
@@ -63,6 +63,12 @@ impl Reconnect {
             return SHORTEST.min(self.max_delay());
         }
         scaled(delay, f64::from_bits(self.factor_bits)).min(self.max_delay())
+    }
+
+    /// Applies a worker's wish for a shorter delay, unless the user has asked for exact or longer ones.
+    pub(crate) fn shortened(&self, delay: Duration, wish: Option<Duration>) -> Duration {
+        let wish = wish.filter(|_| self.has_jitter && self.max_delay() <= LONGEST);
+        wish.map_or(delay, |wish| wish.min(delay))
     }
 
     /// Returns the time to sleep, given a random number from 0 to 1.

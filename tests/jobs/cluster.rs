@@ -53,8 +53,6 @@ impl Cluster {
             disks: BTreeMap::new(),
         };
         let _gateway = cluster.builder("gateway").gateway().start().await?;
-        // A gateway that has just started makes new keys wait for returning workers.
-        pass(5.0).await;
         let outcome = tokio::time::timeout(secs(3600), test(&mut cluster)).await;
         outcome.map_err(|_| format!("stuck after {:?}", cluster.runs))?
     }

@@ -12,7 +12,7 @@ use nacp::auth::{Applicant, Decision};
 use nacp::connection::{
     Channel, Listener, MemoryTransport, Stages, Target, Transport, TransportError,
 };
-use nacp::{AppId, Builder, ConnectError, NApp, Payload};
+use nacp::{AppId, Builder, ConnectError, HandlerError, JobContext, NApp, Payload};
 use nacp_test_support::logs;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -306,12 +306,12 @@ async fn a_refusal_interrupts_the_attempts_of_a_hub() {
         .await
         .unwrap();
     let (sender, mut steps) = tokio::sync::mpsc::unbounded_channel();
-    let work = move |ctx: nacp::JobContext, (): ()| {
+    let work = move |ctx: JobContext, (): ()| {
         let sender = sender.clone();
         async move {
             sender.send("started")?;
             ctx.interrupted().await;
-            Ok::<_, nacp::HandlerError>(sender.send("interrupted")?)
+            Ok::<_, HandlerError>(sender.send("interrupted")?)
         }
     };
     let worker = site.app("worker").job("work", work).start().await.unwrap();
@@ -325,4 +325,39 @@ async fn a_refusal_interrupts_the_attempts_of_a_hub() {
         timeout(LONGEST_REDIAL, steps.recv()).await,
         Ok(Some("interrupted"))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_app_redials_within_two_seconds_while_it_has_a_job_or_its_outcome() {
+    for is_forever in [true, false] {
+        let site = Site::default();
+        let work = async |_: JobContext, (): ()| {
+            sleep(HOUR / 6).await;
+            Ok::<_, HandlerError>(())
+        };
+        let server = site.server().await;
+        let agent = site.app("agent").job("work", work).start().await.unwrap();
+        if is_forever {
+            agent.connect(TARGET).forever().unwrap();
+        } else {
+            agent.connect(TARGET).await.unwrap();
+        }
+        online(&agent).await;
+        let job = server.run("agent", "work", &()).key("k").await.unwrap();
+        job.accepted().await.unwrap();
+        server.terminate_now();
+        // It runs for ten minutes, and its outcome is retained for ten more.
+        let mut is_prompt = Vec::new();
+        for _ in 0..3 {
+            let mut longest = 0;
+            let mut quiet = 0;
+            for _ in 0..5990 {
+                let has_dialled = !site.dials_in(Duration::from_millis(100)).await.is_empty();
+                quiet = if has_dialled { 0 } else { quiet + 1 };
+                longest = longest.max(quiet);
+            }
+            is_prompt.push(longest <= 20);
+        }
+        assert_eq!(is_prompt, [true, true, false]);
+    }
 }

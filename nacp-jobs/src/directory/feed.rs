@@ -1,12 +1,11 @@
 //! A gateway's side of `NApp.members`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, Members, RunningId, Seen, Wish};
 use nacp_proto::{AppId, Decl};
 
-use super::RETURN_TIME;
 use crate::io::{Alarm, Io, Timer};
 use crate::sorted::SortedMap;
 use crate::wire::{MEMBERS, Page, PageEntry, encode};
@@ -22,30 +21,21 @@ pub(crate) struct Feed {
     log: Members,
     /// Readers that are up to date, each with its arrival order.
     waiting: HashMap<RunningId, (u64, AppId, Seen)>,
-    /// When it started, or regained a member after losing all. Its apps may have been returning since.
-    restored_at: Instant,
-    has_had_members: bool,
     alarm: Alarm,
 }
 
 impl Feed {
     /// Numbers changes from the wall clock, so that they exceed those from before a restart.
-    pub(crate) fn new(now: Instant, unix: Duration) -> Self {
+    pub(crate) fn new(unix: Duration) -> Self {
         Self {
             log: Members::starting_at(u64::try_from(unix.as_micros()).unwrap_or(1).max(1)),
             waiting: HashMap::new(),
-            restored_at: now,
-            has_had_members: false,
             alarm: Alarm::default(),
         }
     }
 
     pub(crate) fn handle_change(&mut self, io: &mut Io, app: &AppId) {
-        if self.has_had_members && self.log.is_empty() {
-            self.restored_at = io.now;
-        }
         self.log.changed(app, io.node.member(app).is_some());
-        self.has_had_members |= !self.log.is_empty();
         if !self.waiting.is_empty() && !self.alarm.is_set() {
             io.set(&mut self.alarm, Timer::Feed, Some(io.after(BATCH_DELAY)));
         }
@@ -81,9 +71,6 @@ impl Feed {
             is_reset: page.is_anew,
             has_more: page.has_more,
             read: page.seen,
-            returning_ms: (self.restored_at + RETURN_TIME)
-                .checked_duration_since(io.now)
-                .map(|left| left.as_millis() as u64),
         };
         io.respond(&request, Answer::ok(encode(&page)));
     }

@@ -61,6 +61,10 @@ impl Outcomes {
 
     // ---- requests
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.retention.oldest().is_none()
+    }
+
     pub(super) fn contains(&self, key: &JobKey) -> bool {
         self.retention.find(key).is_some()
     }

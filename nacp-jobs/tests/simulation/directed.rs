@@ -14,8 +14,8 @@ use nacp_jobs::{Config, HubConfig};
 
 use crate::history::{Fact, Reply};
 use crate::scenario::{
-    Action, CALLERS, Call, Cluster, Command, Faults, HUBS, Host, HubSetup, JOBS, KEYS, Scenario,
-    WORKERS, Work,
+    Action, CALLERS, Call, Cluster, Command, Faults, HUBS, Host, HubSetup, JOBS, KEYS, Redial,
+    Scenario, WORKERS, Work,
 };
 use crate::world::World;
 
@@ -36,7 +36,7 @@ fn cluster(workers: usize) -> Scenario {
         slots: None,
         shares_slots: false,
         config,
-        has_backoff: false,
+        redial: Redial::Soon,
         max_latency: 1,
         max_write_time: 0,
         grace: 10_000,

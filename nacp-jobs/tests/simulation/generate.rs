@@ -7,7 +7,7 @@ use nacp_jobs::{Config, Placement};
 use crate::rng::Rng;
 use crate::scenario::{
     ABILITY, Action, Boundary, CALLERS, Call, Cluster, Command, Faults, GATEWAYS, Host, JOBS, KEYS,
-    Quirk, Scenario, WORKERS, Work,
+    Quirk, Redial, Scenario, WORKERS, Work,
 };
 
 const FAILOVER_DELAY: u64 = 2000;
@@ -16,13 +16,24 @@ const FAILOVER_DELAY: u64 = 2000;
 pub(crate) const MAX_BACKOFF: u64 = 4000;
 
 pub(crate) fn scenario(seed: u64) -> Scenario {
-    let rng = &mut Rng::new(seed);
     let faults = match seed % 10 {
         0 => Faults::None,
         1 => Faults::Poison,
         2..=4 => Faults::Brief,
         _ => Faults::Severe,
     };
+    with(seed, faults, Redial::Soon)
+}
+
+/// Returns a [`scenario`] whose hosts redial as the runtime does.
+pub(crate) fn backoff(seed: u64) -> Scenario {
+    let faults = [Faults::Brief, Faults::Severe][seed as usize % 2];
+    let redial = [Redial::Backoff, Redial::ReleasedBackoff][seed as usize / 2 % 2];
+    with(seed, faults, redial)
+}
+
+fn with(seed: u64, faults: Faults, redial: Redial) -> Scenario {
+    let rng = &mut Rng::new(seed);
     let mut scenario = Scenario {
         seed,
         cluster: cluster(rng, faults),
@@ -31,8 +42,8 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
         calls: Vec::new(),
         actions: Vec::new(),
     };
-    if matches!(seed % 20, 3 | 9) {
-        scenario.cluster.has_backoff = true;
+    if redial != Redial::Soon {
+        scenario.cluster.redial = redial;
         scenario.cluster.config.failover_delay = Config::default().failover_delay;
     }
     let (start, spread) = (rng.pick(&[300, 2500]), rng.pick(&[20, 500, 3000]));
@@ -136,7 +147,7 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
         slots: rng.pick(&[None, Some(1), Some(1), Some(2)]),
         shares_slots: false,
         config,
-        has_backoff: false,
+        redial: Redial::Soon,
         max_latency: rng.pick(&[1, 5, 20]),
         max_write_time: rng.pick(&[1, 10, 60]),
         grace: rng.pick(&[3000, 10_000]),
@@ -258,10 +269,7 @@ fn add_brief_faults(rng: &mut Rng, scenario: &mut Scenario) {
     let mut at = rng.pick(&scenario.actions).0;
     for _ in 0..rng.range(1..=3) {
         at += delay(rng);
-        // With a backoff, no outage of a worker is sure to end within the failover delay.
-        let (mut hosts, has_backoff) = (scenario.cluster.hosts(), scenario.cluster.has_backoff);
-        hosts.retain(|host| !has_backoff || !WORKERS.contains(host));
-        let host = rng.pick(&hosts);
+        let host = rng.pick(&scenario.cluster.hosts());
         let is_worker = WORKERS.contains(&host);
         let time = rng.range(1..=if is_worker { 400 } else { 9000 });
         let action = match rng.index(if is_worker { 6 } else { 4 }) {
@@ -281,7 +289,10 @@ fn add_brief_faults(rng: &mut Rng, scenario: &mut Scenario) {
             _ => Action::StallWrites { time },
         };
         scenario.actions.push((at, host, action));
-        at += time + FAILOVER_DELAY + if has_backoff { MAX_BACKOFF } else { 0 };
+        at += time + FAILOVER_DELAY;
+        if scenario.cluster.redial != Redial::Soon {
+            at += MAX_BACKOFF;
+        }
     }
 }
 

@@ -45,6 +45,11 @@ fn every_seed_balances_competing_callers() {
     run_seeds(generate::contention, &[], &[]);
 }
 
+#[test]
+fn every_seed_keeps_the_invariants_with_a_real_backoff() {
+    run_seeds(generate::backoff, &[], &[]);
+}
+
 fn run_seeds(
     scenario: fn(u64) -> Scenario,
     rare_seeds: &[u64],

@@ -58,8 +58,7 @@ pub(crate) struct Cluster {
     /// Whether the names of a worker share those slots.
     pub(crate) shares_slots: bool,
     pub(crate) config: Config,
-    /// Whether hosts redial with the default backoff of the runtime, instead of within 250 ms.
-    pub(crate) has_backoff: bool,
+    pub(crate) redial: Redial,
     pub(crate) max_latency: u64,
     /// The bytes per millisecond of each worker's connections.
     pub(crate) bandwidth: Option<u64>,
@@ -129,6 +128,17 @@ pub(crate) struct Work {
     /// How many runs fail after their last step before one succeeds.
     pub(crate) failures: usize,
     pub(crate) quirk: Option<Quirk>,
+}
+
+/// How long hosts wait between two dials.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Redial {
+    /// At most 250 ms.
+    Soon,
+    /// The default backoff of the runtime.
+    Backoff,
+    /// That of release 0.2.4, which is no shorter for a worker.
+    ReleasedBackoff,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

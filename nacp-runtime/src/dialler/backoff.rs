@@ -36,8 +36,10 @@ impl Backoff {
         self.next = self.policy.first_delay();
     }
 
-    pub(crate) fn next_delay(&mut self) -> Duration {
-        let drawn = self.policy.jittered(self.next, random());
+    /// `wish` is the endpoint's `max_redial_delay`.
+    pub(crate) fn next_delay(&mut self, wish: Option<Duration>) -> Duration {
+        let longest = self.policy.shortened(self.next, wish);
+        let drawn = self.policy.jittered(longest, random());
         self.next = self.policy.next_delay(self.next);
         if self.is_in_use { IN_USE } else { drawn }
     }

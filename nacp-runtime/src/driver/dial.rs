@@ -84,9 +84,13 @@ impl Driver {
         self.network.notify_waiters();
     }
 
+    pub(super) fn next_delay(&self, backoff: &mut Backoff) -> Duration {
+        backoff.next_delay(self.lock().endpoint.max_redial_delay())
+    }
+
     /// `network_changed` must be older than the failed attempt, which may have used the old network.
     async fn back_off(&self, backoff: &mut Backoff, network_changed: Notified<'_>) {
-        let delay = backoff.next_delay();
+        let delay = self.next_delay(backoff);
         let slept = self.scheduler.enter(async move { sleep(delay).await });
         tokio::select! {
             biased;

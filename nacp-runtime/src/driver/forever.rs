@@ -168,7 +168,7 @@ impl Task {
         spread(&mut self.target);
         let now = now();
         let until = match self.rests.next_attempt(now, self.target.addresses()) {
-            Some(at) if at == now => now.checked_add(self.backoff.next_delay()),
+            Some(at) if at == now => now.checked_add(self.driver.next_delay(&mut self.backoff)),
             rested => rested,
         };
         tokio::select! {

@@ -18,13 +18,6 @@ use crate::io::{Io, after};
 /// A worker has at least so long to respond to a lookup, however short the failover delay is.
 const MIN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Context<'_> {
-    /// Returns whether to wait for a backoff that is only a possibility. Whoever shortens the failover delay prefers speed.
-    fn is_patient(&self) -> bool {
-        self.config.failover_delay >= DEFAULT_FAILOVER_DELAY
-    }
-}
-
 impl Group {
     pub(in crate::dispatcher) fn handle_member(&mut self, cx: &mut Context<'_>, app: &AppId) {
         let Some((gateway, decl)) = cx.directory.get(app) else {
@@ -121,20 +114,14 @@ impl Group {
     /// Returns when a worker has had time to appear. One that has shared an outage with this app may still be in its backoff.
     fn awaited_until(&self, cx: &Context<'_>, worker: &Candidate) -> Instant {
         let reconnected_at = cx.directory.reconnected_at();
+        // A direct worker's backoff is only a possibility, and whoever shortens the failover delay prefers speed.
+        let is_patient = cx.config.failover_delay >= DEFAULT_FAILOVER_DELAY;
         let may_be_redialling = worker.known_since < Some(reconnected_at)
-            && (worker.via_gateway || (!worker.has_unregistered && cx.is_patient()));
+            && (worker.via_gateway || (!worker.has_unregistered && is_patient));
         match may_be_redialling {
             true => self.settled_at(cx).max(after(reconnected_at, RETURN_TIME)),
             false => self.settled_at(cx),
         }
-    }
-
-    /// Returns when the workers that this group has never seen have had time to appear.
-    pub(super) fn complete_at(&self, cx: &Context<'_>) -> Instant {
-        let returning = cx.directory.returning_until().filter(|_| cx.is_patient());
-        returning
-            .into_iter()
-            .fold(self.settled_at(cx), Instant::max)
     }
 
     pub(super) fn expire(&mut self, cx: &mut Context<'_>) {

@@ -15,7 +15,7 @@ use crate::wire::{self, Holding, Locate, Located};
 impl Group {
     /// Returns the last ticket that every worker which may hold a key has answered.
     pub(super) fn located(&self, cx: &Context<'_>) -> u64 {
-        if self.tickets.is_empty() || cx.io.now < self.complete_at(cx) {
+        if self.tickets.is_empty() || cx.io.now < self.settled_at(cx) {
             return 0;
         }
         let awaited = self.workers.values().filter(|worker| worker.is_awaited());

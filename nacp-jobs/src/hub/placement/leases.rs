@@ -132,13 +132,8 @@ impl Placement {
         let is_excused = worker.via_gateway && directory.is_cut_off(true);
         worker.was_cut_off |= is_excused;
         // A short lease must not end while the worker may still be in the backoff that its gateway's outage has caused.
-        let returning_until = match worker.was_cut_off {
-            true => Some(directory.reconnected_at() + RETURN_TIME),
-            false => directory
-                .returning_until()
-                .filter(|_| worker.kind.is_none()),
-        };
-        if worker.silent_ticks == TICKS && !is_excused && Some(io.now) < returning_until {
+        let may_return = worker.was_cut_off && io.now < directory.reconnected_at() + RETURN_TIME;
+        if worker.silent_ticks == TICKS && !is_excused && may_return {
             return false;
         }
         worker.silent_ticks = if is_excused {

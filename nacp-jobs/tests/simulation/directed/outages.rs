@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{CALLER, WORKER, cluster, dispatched, isolate, with_hub};
 use crate::history::Fact;
-use crate::scenario::{Action, CALLERS, Call, GATEWAYS, HUBS, Scenario, WORKERS};
+use crate::scenario::{Action, CALLERS, Call, GATEWAYS, HUBS, Redial, Scenario, WORKERS};
 use crate::world::World;
 
 const GATEWAY: &str = GATEWAYS[0];
@@ -25,7 +25,7 @@ fn behind_gateway(mut scenario: Scenario) -> Scenario {
 }
 
 /// Returns the seeds with which a long job does not run exactly once.
-fn repeats(mut scenario: Scenario, mut call: Call) -> Vec<u64> {
+fn repeats(mut scenario: Scenario, mut call: Call, redial: Redial) -> Vec<u64> {
     // Without the hash, the first worker gets the job.
     call.placement.any_slot = true;
     scenario.cluster.grace = 20_000;
@@ -34,8 +34,10 @@ fn repeats(mut scenario: Scenario, mut call: Call) -> Vec<u64> {
     scenario.submit(100, call);
     let is_repeated = |seed: &u64| {
         let mut scenario = scenario.clone();
-        (scenario.seed, scenario.cluster.has_backoff) = (*seed, *seed > 0);
-        if *seed == 0 {
+        scenario.seed = *seed;
+        if *seed > 0 || redial == Redial::Backoff {
+            scenario.cluster.redial = redial;
+        } else {
             // The worst draw, which one seed in a hundred comes near: the holder takes nearly 4 s, and the others no time.
             scenario.at(9000, WORKER, isolate(7750));
         }
@@ -43,7 +45,8 @@ fn repeats(mut scenario: Scenario, mut call: Call) -> Vec<u64> {
         world.run_until(22_000);
         world.starts().len() != 1
     };
-    (0..20).filter(is_repeated).collect()
+    let seeds = if redial == Redial::Backoff { 100 } else { 20 };
+    (0..seeds).filter(is_repeated).collect()
 }
 
 const NONE: [[u64; 0]; 3] = [[]; 3];
@@ -53,7 +56,7 @@ fn an_outage_of_the_gateway_repeats_no_job() {
     let repeated = outages().map(|outage| {
         let mut scenario = behind_gateway(cluster(3));
         scenario.at(8000, GATEWAY, outage);
-        repeats(scenario, dispatched())
+        repeats(scenario, dispatched(), Redial::ReleasedBackoff)
     });
     assert_eq!(repeated, NONE);
 }
@@ -65,7 +68,7 @@ fn a_dispatcher_that_starts_just_after_its_gateway_has_returned_repeats_no_job()
         scenario.at(8000, GATEWAY, outage);
         scenario.at(8000, CALLER, Action::Crash { time: 5050 });
         scenario.submit(13_060, dispatched());
-        repeats(scenario, dispatched())
+        repeats(scenario, dispatched(), Redial::Backoff)
     });
     assert_eq!(repeated, NONE);
 }
@@ -74,7 +77,10 @@ fn a_dispatcher_that_starts_just_after_its_gateway_has_returned_repeats_no_job()
 fn a_dispatcher_that_was_cut_off_repeats_no_job() {
     let mut scenario = cluster(3);
     scenario.at(8000, CALLER, isolate(5000));
-    assert_eq!(repeats(scenario, dispatched()), NONE[0]);
+    assert_eq!(
+        repeats(scenario, dispatched(), Redial::ReleasedBackoff),
+        NONE[0]
+    );
 }
 
 #[test]
@@ -90,6 +96,7 @@ fn a_hub_with_a_short_lease_repeats_no_job_after_an_outage_of_its_gateway() {
                 worker: Some(HUBS[0]),
                 ..dispatched()
             },
+            Redial::ReleasedBackoff,
         )
     });
     assert_eq!(repeated, NONE);

@@ -1,6 +1,7 @@
 //! Ordered connections that delay, stall and break.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use nacp_link::{DialId, Origin, PeerId, Source, Transmit};
 use nacp_proto::{Accepted, AppId, Body, Decoded, Encoded, Inbound, Message, RequestKind};
@@ -11,7 +12,7 @@ use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::generate::MAX_BACKOFF;
 use crate::history::Fact;
-use crate::scenario::{Host, WORKERS, app_of};
+use crate::scenario::{Host, Redial, WORKERS, app_of};
 
 #[derive(Default)]
 pub(super) struct Network {
@@ -91,18 +92,21 @@ impl Env {
         self.send(socket, None);
         if socket.is_multiple_of(2) {
             let (host, target) = self.network.hosts(socket);
-            self.redial(host, target);
+            self.redial(host, target, None);
         }
     }
 
-    fn redial(&mut self, host: Host, target: Host) {
-        let delay = if self.scenario.cluster.has_backoff {
+    fn redial(&mut self, host: Host, target: Host, wish: Option<Duration>) {
+        let redial = self.scenario.cluster.redial;
+        let delay = if redial == Redial::Soon {
+            self.rng.range(10..=250)
+        } else {
             let longest = self.network.backoffs.entry((host, target)).or_insert(100);
-            let delay = self.rng.range(1..=*longest);
+            let wish = wish.filter(|_| redial == Redial::Backoff);
+            let wish = wish.map_or(u64::MAX, |wish| wish.as_millis() as u64);
+            let delay = self.rng.range(1..=wish.min(*longest));
             *longest = MAX_BACKOFF.min(*longest * 2);
             delay
-        } else {
-            self.rng.range(10..=250)
         };
         self.wake(delay, host, Input::Dial(target));
     }
@@ -175,7 +179,7 @@ impl Process {
             self.dials.insert(dial, target);
             self.last_dialled = Some(target);
         }
-        env.redial(self.host, target);
+        env.redial(self.host, target, self.endpoint.max_redial_delay());
     }
 
     pub(super) fn connect(&mut self, env: &mut Env, dial: DialId) {
