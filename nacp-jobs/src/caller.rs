@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Payload, RequestKind, Signal, Text};
+use nacp_proto::{AppId, Payload, RequestKind, Signal};
 
 use crate::effect::{Effect, Outcome};
 use crate::failure;

@@ -21,7 +21,7 @@ use crate::config::{Config, WORKER_REDIAL};
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, DispatcherInputs, Parts};
 use crate::effect::Outcome;
-use crate::holder::Holder;
+use crate::holder::HolderInputs;
 use crate::hub::HubInputs;
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Io;
@@ -53,7 +53,7 @@ pub struct Endpoint {
     /// Created for the first call that names no worker.
     dispatcher: Option<Box<dyn DispatcherInputs>>,
     /// Created for the first peer that requests wait for.
-    holder: Option<Box<Holder>>,
+    holder: Option<Box<dyn HolderInputs>>,
     streams: Lazy<Streams>,
     directory: Directory,
     announcer: Announcer,

@@ -5,21 +5,32 @@
 
 mod entry;
 mod holds;
+mod inputs;
 mod queues;
 mod returning;
 mod sending;
+mod terms;
+
+use std::sync::Arc;
+use std::time::Instant;
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, Event, Refused, Settlement, StreamEnd, StreamId, Token, Undelivered};
+use nacp_link::{
+    Answer, Event, Refused, Request, Settlement, StreamEnd, StreamId, Token, Undelivered,
+};
 use nacp_proto::{AppId, Text};
 
 use crate::caller::CallerInputs;
 use crate::effect::{Effect, Outcome};
 use crate::ids::{CallId, HoldId};
 use crate::io::{Io, is_transient};
-use entry::{Entry, Kind, Limit};
-use holds::Holds;
+use entry::{Entry, Kind};
+pub use holds::HoldError;
+pub(crate) use holds::Holds;
+pub(crate) use inputs::HolderInputs;
 use queues::Queues;
+use terms::Limit;
+pub(crate) use terms::Terms;
 
 #[derive(Debug, Default)]
 pub(crate) struct Holder {
@@ -33,57 +44,75 @@ pub(crate) struct Holder {
     failed_jobs: Vec<(CallId, Outcome)>,
 }
 
-impl Holder {
-    pub(crate) fn begin(&mut self, io: &mut Io, hold: HoldId, app: Option<&AppId>) {
-        self.holds.insert(hold, app.cloned());
-        if let Some(app) = app {
-            self.handle_link(io, app);
-        }
+impl HolderInputs for Holder {
+    fn commands(&mut self) -> &mut Holder {
+        self
     }
 
-    pub(crate) fn set_error(&mut self, hold: HoldId, error: Text) {
-        self.holds.set_error(hold, error);
+    fn holds(&self) -> &Holds {
+        &self.holds
     }
 
-    pub(crate) fn end(&mut self, io: &mut Io, hold: HoldId) {
+    fn name(&mut self, io: &mut Io, hold: HoldId, app: &AppId) {
+        self.holds.name(hold, app);
+        self.handle_link(io, app);
+    }
+
+    fn end(&mut self, io: &mut Io, hold: HoldId) {
         self.holds.remove(hold);
         for app in self.queues.apps() {
             self.queues.wake(io, &app);
         }
     }
 
-    /// Returns whether a new request is followed. An app that has connected by other means is not expected behind a gateway.
-    pub(crate) fn covers(&self, io: &Io, app: &AppId) -> bool {
-        let is_behind = || self.holds.covers(app) && io.node.here(app).is_none() && !app.is_any();
-        (self.holds.dials(app) || is_behind()) && app != io.node.app_id()
+    fn call(
+        &mut self,
+        io: &mut Io,
+        request: &Request,
+        token: Token,
+        since: Instant,
+    ) -> Result<bool, Refused> {
+        self.add_call(io, request, token, since)
     }
 
-    pub(crate) fn explain(&self, app: &AppId) -> Text {
-        self.holds.explain(app)
+    fn cancel_call(&mut self, io: &mut Io, token: Token) {
+        self.remove_call(io, token);
     }
 
-    /// Returns a connection error if no app is online.
-    pub(crate) fn outage(&self, io: &Io) -> Option<Text> {
-        let error = self.holds.first_error()?;
-        io.node.online().next().is_none().then(|| error.clone())
+    fn subscribe(
+        &mut self,
+        io: &mut Io,
+        to: &AppId,
+        pattern: &Text,
+        waiter: Token,
+        since: Instant,
+    ) -> Result<StreamId, Refused> {
+        self.add_subscription(io, to, pattern, waiter, since)
     }
 
-    /// Fails what is held for an app, and lets what is under way end with its link.
-    pub(crate) fn disconnect(&mut self, io: &mut Io, app: &AppId) {
+    fn unsubscribe(&mut self, io: &mut Io, stream: StreamId) -> Option<StreamId> {
+        self.remove_subscription(io, stream)
+    }
+
+    fn disconnect(&mut self, io: &mut Io, app: &AppId) {
         self.fail_all(io, app, Undelivered::PeerGone);
         for entry in self.entries.values_mut() {
             entry.is_final |= entry.to == *app;
         }
     }
 
-    pub(crate) fn terminate(&mut self, io: &mut Io) {
+    fn terminate(&mut self, io: &mut Io) {
         self.holds = Holds::default();
         for app in self.queues.apps() {
             self.fail_all(io, &app, Undelivered::Terminated);
         }
     }
 
-    pub(crate) fn handle_link(&mut self, io: &mut Io, app: &AppId) {
+    fn intercept(&mut self, io: &mut Io, event: &mut Event, unstarted: Option<Token>) -> bool {
+        self.handle_event(io, event, unstarted)
+    }
+
+    fn handle_link(&mut self, io: &mut Io, app: &AppId) {
         self.queues.wake(io, app);
         if self.holds.update(&io.node, app) {
             // The other apps may be behind it, or may turn out to have no route.
@@ -93,37 +122,31 @@ impl Holder {
         }
     }
 
-    pub(crate) fn handle_room(&mut self, app: &AppId) {
+    fn handle_room(&mut self, app: &AppId) {
         self.queues.handle_room(app);
     }
 
-    /// Retries an app's refused requests, or looks for it behind the gateways.
-    pub(crate) fn handle_due(&mut self, io: &mut Io, app: &AppId) {
+    fn handle_due(&mut self, io: &mut Io, app: &AppId) {
         if self.queues.wake(io, app) && io.node.link_state(app).is_none() && io.node.has_gateway() {
             io.probe(app);
         }
     }
 
-    pub(crate) fn handle_expired(&mut self, io: &mut Io, token: Token) {
+    fn handle_expired(&mut self, io: &mut Io, token: Token) {
         let Some(entry) = self.entries.get_mut(&token) else {
             return;
         };
-        let settlement = match entry.refusal.take() {
-            _ if !io.is_online(&entry.to) => Settlement::Undelivered(Undelivered::Unreachable),
+        let settlement = match entry.refusal.take().filter(|_| io.is_online(&entry.to)) {
             Some(refusal) => *refusal,
-            // Only the link's backpressure holds it up, which has no limit.
-            None if entry.terms.limit == Limit::Grace => return entry.extend(io, token),
-            None => Settlement::Undelivered(Undelivered::Timeout),
+            None => match entry.terms.expire(io, &entry.to) {
+                Ok(()) => return entry.arm(io, token),
+                Err(reason) => Settlement::Undelivered(reason),
+            },
         };
         self.fail(io, token, settlement);
     }
 
-    /// Sends what can leave. The node's events must have been handled, so that all that has returned is in its place.
-    pub(crate) fn advance(
-        &mut self,
-        io: &mut Io,
-        mut caller: Option<&mut (dyn CallerInputs + 'static)>,
-    ) {
+    fn advance(&mut self, io: &mut Io, mut caller: Option<&mut (dyn CallerInputs + 'static)>) {
         while let Some((call, note)) = caller.as_mut().and_then(|it| it.poll_hold_note()) {
             self.handle_note(io, call, note);
         }
@@ -138,6 +161,19 @@ impl Holder {
         if self.queues.poll_room() {
             io.emit(Effect::RoutesChanged);
         }
+    }
+}
+
+impl Holder {
+    pub(crate) fn begin(&mut self, io: &mut Io, hold: HoldId, app: Option<&AppId>) {
+        self.holds.insert(hold);
+        if let Some(app) = app {
+            self.name(io, hold, app);
+        }
+    }
+
+    pub(crate) fn set_error(&mut self, hold: HoldId, error: Arc<dyn HoldError>) {
+        self.holds.set_error(hold, error);
     }
 
     fn flush(
@@ -210,7 +246,7 @@ impl Holder {
     fn outcome_of(&self, app: &AppId, settlement: Settlement) -> Outcome {
         match refusal_of(settlement) {
             Ok(refusal) => Outcome::local_error(refusal),
-            Err(Undelivered::Unreachable) => Outcome::Unreachable(self.explain(app)),
+            Err(Undelivered::Unreachable) => Outcome::Unreachable(self.holds.explain(app)),
             Err(reason) => Outcome::Unanswered(reason),
         }
     }

@@ -46,6 +46,7 @@ pub use history::{
     AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo,
     ScheduleInfo, WorkerInfo,
 };
+pub use holder::HoldError;
 pub use hub::{HubConfig, HubConfigError, HubIndex, HubJob, HubPage, HubStoreError, StoreFormat};
 pub use ids::{CallId, HandlerId, HoldId, RunId, StreamOwner, is_key};
 pub use mailbox::{Interrupted, Mailbox};

@@ -4,6 +4,7 @@ pub(crate) mod attempt;
 pub(crate) mod backoff;
 pub(crate) mod forever;
 pub(crate) mod rests;
+pub(crate) mod round;
 pub(crate) mod supplier;
 
 use std::hint::cold_path;
@@ -11,14 +12,13 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use hashbrown::HashMap;
-use nacp_link::{DialId, LinkState, Node, Token};
+use nacp_link::{DialId, Node, Token};
 use nacp_net::Target;
 use nacp_proto::AppId;
 use slotmap::SecondaryMap;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::connect_error::ConnectError;
 use attempt::{Attempt, Credentials};
 use forever::Forever;
 
@@ -35,9 +35,8 @@ pub(crate) struct Dialler {
 /// The task that keeps one dialled app online. Dropping this stops it.
 pub(crate) struct Reconnector {
     pub(crate) link_changed: Arc<Notify>,
-    /// Also set while that is unknown.
-    pub(crate) is_gateway: bool,
-    pub(crate) holds_requests: bool,
+    /// Which sends wait for its next attempt. The endpoint holds those of a `forever()`.
+    pub(crate) delays: Delays,
     pub(crate) credentials: Credentials,
     pub(crate) forever: Option<Arc<Forever>>,
     /// When the last attempt that has ended began.
@@ -45,14 +44,19 @@ pub(crate) struct Reconnector {
     pub(crate) _task: AbortOnDropHandle<()>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Delays {
+    None,
+    /// Those to its app.
+    Own,
+    /// All, since its app is a gateway.
+    All,
+}
+
 impl Reconnector {
     /// Orders a `forever()` after the earlier ones, and after any plain `connect`.
     fn order(&self) -> Option<u64> {
         self.forever.as_ref().map(|forever| forever.order)
-    }
-
-    fn error(&self) -> Option<Arc<ConnectError>> {
-        self.forever.as_ref()?.error.lock().clone()
     }
 }
 
@@ -139,19 +143,6 @@ impl Dialler {
         !candidates.any(|it| it.order() == Some(forever.order))
     }
 
-    /// Returns the error of an app's `forever()`, or else that of the latest one which may lead to the app.
-    pub(crate) fn error(&self, node: &Node, to: &AppId) -> Option<Arc<ConnectError>> {
-        if node.link_state(to) == Some(LinkState::Online) {
-            return None;
-        }
-        if let Some(own) = self.reconnectors.get(to).filter(|it| it.forever.is_some()) {
-            return own.error();
-        }
-        let all = self.reconnectors.values().chain(&self.unnamed);
-        let failing = all.filter(|it| it.is_gateway && it.error().is_some());
-        failing.max_by_key(|it| it.order())?.error()
-    }
-
     pub(crate) fn stop(&mut self, app: &AppId) -> Option<Reconnector> {
         self.reconnectors.remove(app)
     }
@@ -165,8 +156,7 @@ impl Dialler {
     /// the backoff, so only a later attempt shows that it is unreachable (specification, 4.1.7).
     pub(crate) fn holds(&self, node: &Node, to: &AppId, since: Instant) -> bool {
         self.reconnectors.iter().any(|(app, reconnector)| {
-            reconnector.holds_requests
-                && (app == to || reconnector.is_gateway)
+            (reconnector.delays == Delays::All || (reconnector.delays == Delays::Own && app == to))
                 && reconnector.last_attempt.is_none_or(|began| began <= since)
                 && node.link_state(app).is_none()
         })
@@ -177,7 +167,7 @@ impl Dialler {
     pub(crate) fn handle_redialled(&mut self, app: &AppId, began: Instant) -> bool {
         self.reconnectors.get_mut(app).is_some_and(|reconnector| {
             reconnector.last_attempt = Some(began);
-            reconnector.holds_requests
+            reconnector.delays != Delays::None
         })
     }
 
@@ -185,7 +175,7 @@ impl Dialler {
     pub(crate) fn handle_link(&self, app: &AppId) -> bool {
         self.reconnectors.get(app).is_some_and(|reconnector| {
             reconnector.link_changed.notify_one();
-            reconnector.is_gateway && reconnector.holds_requests
+            reconnector.delays == Delays::All
         })
     }
 }

@@ -27,7 +27,7 @@ pub(crate) trait CallerInputs: Send + Sync {
     fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId);
 
     /// `outage` is the last connection error of a hold, if no app is online.
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>);
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<&dyn fmt::Display>);
 
     fn handle_room(&mut self, app: &AppId);
 
@@ -118,7 +118,7 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>) {
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<&dyn fmt::Display>) {
         let Some(call) = self.calls.get(&id) else {
             return;
         };

@@ -1,12 +1,13 @@
 //! The driver's operations on the holder, and the sends that pass through it (specification, section 18).
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Instant;
 
-use nacp_link::{Refused, Request, StreamId, Token};
+use nacp_link::{Refused, Request, StreamId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
 
 use super::Endpoint;
-use crate::holder::Holder;
+use crate::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
 use crate::ids::{CallId, HoldId};
 use crate::io::Io;
 use crate::submission::Submission;
@@ -16,20 +17,29 @@ use crate::submission::Submission;
 /// `since` is when the application made a request, which is before `now` if that has waited for room. After [`Refused::Full`], try
 /// again on [`Effect::RoutesChanged`](crate::Effect::RoutesChanged) as well as on the node's event.
 impl Endpoint {
-    /// Begins to wait for a peer. Call it again once an unknown `app` is known. Until the peer has been online, it may be a
-    /// gateway, so requests to any app wait.
+    /// Begins to wait for a peer. Until it has been online, it may be a gateway, so requests to any app wait.
     pub fn hold(&mut self, now: Instant, hold: HoldId, app: Option<&AppId>) {
         self.touch(now);
         if !self.has_terminated {
-            self.holder
-                .get_or_insert_default()
-                .begin(&mut self.io, hold, app);
+            let holder = self.holder.get_or_insert_with(|| Box::<Holder>::default());
+            holder.commands().begin(&mut self.io, hold, app);
         }
     }
 
-    /// Reports why the last attempt to connect to a hold's peer has failed.
-    pub fn handle_hold_error(&mut self, hold: HoldId, error: &str) {
-        self.with_holder(|holder, _| holder.set_error(hold, Text::new(error)));
+    /// Reports the name of a peer whose hold has begun without one.
+    pub fn name_hold(&mut self, now: Instant, hold: HoldId, app: &AppId) {
+        self.touch(now);
+        self.with_holder(|holder, io| holder.name(io, hold, app));
+    }
+
+    /// Reports why the last attempt to connect to a hold's peer has failed. The error is kept until that peer is online.
+    pub fn handle_hold_error(&mut self, hold: HoldId, error: Arc<dyn HoldError>) {
+        self.with_holder(|holder, _| holder.commands().set_error(hold, error));
+    }
+
+    /// Returns why an app is not online: the error of its own hold, or else of the latest one that may be its gateway.
+    pub fn hold_error(&self, app: &AppId) -> Option<&Arc<dyn HoldError>> {
+        self.holds()?.error(app).filter(|_| !self.io.is_online(app))
     }
 
     /// Stops waiting for a peer. What no other hold covers fails with `no-route`.
@@ -40,24 +50,41 @@ impl Endpoint {
 
     /// Returns whether requests to an app are held. A job's request can then change, so use [`signal`](Self::signal).
     pub fn holds_for(&self, app: &AppId) -> bool {
-        let holder = self.holder.as_ref();
-        holder.is_some_and(|holder| holder.covers(&self.io, app))
+        self.holds()
+            .is_some_and(|it| it.follows(&self.io.node, app))
     }
 
-    /// Returns how long a request without a timeout or a key may wait for an app that [is absent](Self::is_absent).
-    pub fn hold_limit(&self, app: &AppId) -> Option<Duration> {
-        self.holds_for(app).then(|| self.io.node.reconnect_grace())
+    /// Returns when to ask again about a request that waits for room, or `None` if it may wait without limit. `deadline` is that of
+    /// its timeout.
+    ///
+    /// # Errors
+    ///
+    /// Returns why it has waited too long. For an app that is waited for, the limits are those of a held request.
+    pub fn check_waiting(
+        &mut self,
+        now: Instant,
+        since: Instant,
+        to: &AppId,
+        deadline: Option<Instant>,
+        has_key: bool,
+    ) -> Result<Option<Instant>, Undelivered> {
+        if !self.holds_for(to) {
+            return match deadline {
+                Some(at) if at <= now => Err(Undelivered::Timeout),
+                _ => Ok(deadline),
+            };
+        }
+        self.io.now = self.io.now.max(now);
+        let mut terms = Terms::new(since, deadline, has_key);
+        if terms.has_expired(&self.io) {
+            terms.expire(&self.io, to)?;
+        }
+        Ok(terms.expiry(&self.io))
     }
 
-    /// Returns whether an app is waited for, so that a request whose time ends while it waits for room is `unreachable`.
-    pub fn is_absent(&self, app: &AppId) -> bool {
-        self.holds_for(app) && !self.io.is_online(app)
-    }
-
-    /// Describes why a request has failed as [unreachable](nacp_link::Undelivered::Unreachable).
+    /// Describes why a request has failed as [unreachable](Undelivered::Unreachable).
     pub fn why_unreachable(&self, app: &AppId) -> Text {
-        let holder = self.holder.as_ref();
-        holder.map(|holder| holder.explain(app)).unwrap_or_default()
+        self.holds().map(|it| it.explain(app)).unwrap_or_default()
     }
 
     /// As [`Node::disconnect`](nacp_link::Node::disconnect), and fails what is held for the app with `peer-gone`.
@@ -80,13 +107,10 @@ impl Endpoint {
         request: &Request,
         token: Token,
     ) -> Result<Option<MessageId>, Refused> {
-        if let Some(holder) = &mut self.holder
-            && request.kind == RequestKind::Ability
-            && holder.covers(&self.io, &request.to)
+        if self.holder.is_some()
+            && let Some(held) = self.request_under_hold(now, since, request, token)
         {
-            self.io.now = self.io.now.max(now);
-            self.is_dirty |= holder.call(&mut self.io, request, token, since)?;
-            return Ok(None);
+            return held.map(|()| None);
         }
         self.io.node.request(now, request, token).map(Some)
     }
@@ -114,7 +138,7 @@ impl Endpoint {
         token: Token,
     ) -> Result<StreamId, Refused> {
         self.touch(now);
-        match self.holder.as_mut().filter(|it| it.covers(&self.io, to)) {
+        match following(&mut self.holder, &self.io, to) {
             Some(holder) => holder.subscribe(&mut self.io, to, pattern, token, since),
             None => self.io.node.subscribe(now, to, pattern, token),
         }
@@ -132,10 +156,30 @@ impl Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn with_holder(&mut self, input: impl FnOnce(&mut Holder, &mut Io)) {
+    pub(super) fn with_holder(&mut self, input: impl FnOnce(&mut dyn HolderInputs, &mut Io)) {
         if let Some(holder) = &mut self.holder {
-            input(holder, &mut self.io);
+            input(holder.as_mut(), &mut self.io);
         }
+    }
+
+    fn holds(&self) -> Option<&Holds> {
+        Some(self.holder.as_ref()?.holds())
+    }
+
+    /// Returns `None` if the holder does not follow the call.
+    #[inline(never)]
+    fn request_under_hold(
+        &mut self,
+        now: Instant,
+        since: Instant,
+        request: &Request,
+        token: Token,
+    ) -> Option<Result<(), Refused>> {
+        let holder = following(&mut self.holder, &self.io, &request.to)
+            .filter(|_| request.kind == RequestKind::Ability)?;
+        self.io.now = self.io.now.max(now);
+        let called = holder.call(&mut self.io, request, token, since);
+        Some(called.map(|is_held| self.is_dirty |= is_held))
     }
 
     pub(super) fn submit_or_hold(
@@ -144,13 +188,20 @@ impl Endpoint {
         submission: &Submission,
     ) -> Result<CallId, Refused> {
         let (io, caller) = (&mut self.io, self.caller.get());
-        match self
-            .holder
-            .as_mut()
-            .filter(|it| it.covers(io, &submission.request.to))
-        {
-            Some(holder) => holder.submit(io, caller, submission, since),
+        match following(&mut self.holder, io, &submission.request.to) {
+            Some(holder) => holder.commands().submit(io, caller, submission, since),
             None => caller.submit(io, submission),
         }
     }
+}
+
+/// Returns the holder if it follows the requests to an app.
+fn following<'a>(
+    holder: &'a mut Option<Box<dyn HolderInputs>>,
+    io: &Io,
+    app: &AppId,
+) -> Option<&'a mut Box<dyn HolderInputs>> {
+    holder
+        .as_mut()
+        .filter(|it| it.holds().follows(&io.node, app))
 }

@@ -8,7 +8,6 @@ use nacp_proto::{AppId, Payload, RequestKind};
 use super::Endpoint;
 use crate::directory;
 use crate::effect::Effect;
-use crate::holder::Holder;
 use crate::ids::CallId;
 use crate::io::{Io, Purpose, Timer, consumed};
 use crate::worker::Worker;
@@ -138,8 +137,11 @@ impl Endpoint {
             }
             Timer::Control(job) => self.worker.complete_controls(io, job),
             Timer::Call(call) => {
-                let outage = self.holder.as_ref().and_then(|it| it.outage(io));
-                self.with_caller(|it, io| it.handle_call_due(io, call, outage));
+                if let Some(caller) = self.caller.inputs() {
+                    let holds = self.holder.as_ref().map(|it| it.holds());
+                    let outage = holds.and_then(|it| it.outage(&io.node));
+                    caller.handle_call_due(io, call, outage.map(|it| it as _));
+                }
             }
             Timer::Probe(app) => self.with_caller(|it, io| it.handle_probe_due(io, &app)),
             Timer::Watch(app) => self.with_caller(|it, io| it.handle_watch_due(io, &app)),
@@ -269,7 +271,7 @@ impl Endpoint {
                 .for_each(|feed| feed.handle_change(&mut self.io, app)),
             Event::Terminated => {
                 self.has_terminated = true;
-                self.with_holder(Holder::terminate);
+                self.with_holder(|it, io| it.terminate(io));
                 self.worker.handle_terminated(&mut self.io);
                 self.with_caller(|it, io| it.handle_terminated(io));
             }

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use nacp_link::Token;
 
 use super::Endpoint;
-use crate::holder::Holder;
 use crate::io::{Alarm, Timer};
 
 /// How long the unregister waits for workers to confirm released jobs. Its response would overtake their refusals.
@@ -26,7 +25,7 @@ impl Endpoint {
         self.touch(now);
         self.route_local(now);
         self.worker.close();
-        self.with_holder(Holder::terminate);
+        self.with_holder(|it, io| it.terminate(io));
         if !self.has_terminated {
             self.worker.save_uptime(&mut self.io);
         }

@@ -1,14 +1,15 @@
 //! One request that the holder follows, from its send to its end.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nacp_link::{Refused, Request, Settlement, StreamId, Token};
 use nacp_proto::{AppId, MessageId, Text};
 
 use super::queues::Queues;
+use super::terms::{Limit, Terms};
 use crate::caller::CallerInputs;
 use crate::ids::CallId;
-use crate::io::{Alarm, Io, Timer, after};
+use crate::io::{Alarm, Io, Timer};
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -22,48 +23,6 @@ pub(super) struct Entry {
     /// Whether this app has disconnected from the other, so that it is not held again.
     pub(super) is_final: bool,
     expiry: Alarm,
-}
-
-/// What decides whether a request may be held, and for how long.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Terms {
-    pub(super) bytes: u64,
-    pub(super) since: Instant,
-    pub(super) limit: Limit,
-}
-
-/// How long a request may be held (specification, 18.3).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Limit {
-    Timeout(Instant),
-    Grace,
-    Unlimited,
-}
-
-impl Terms {
-    pub(super) fn of(io: &Io, request: &Request, since: Instant) -> Self {
-        Self {
-            bytes: request.payload.len() as u64,
-            since,
-            limit: match request.limit {
-                Some(limit) => Limit::Timeout(io.after(limit)),
-                None if request.key.is_some() => Limit::Unlimited,
-                None => Limit::Grace,
-            },
-        }
-    }
-
-    fn expiry(&self, io: &Io) -> Option<Instant> {
-        match self.limit {
-            Limit::Timeout(at) => Some(at),
-            Limit::Grace => Some(after(self.since, io.node.reconnect_grace())),
-            Limit::Unlimited => None,
-        }
-    }
-
-    pub(super) fn has_expired(&self, io: &Io) -> bool {
-        self.expiry(io).is_some_and(|at| at <= io.now)
-    }
 }
 
 #[derive(Debug)]
@@ -117,14 +76,7 @@ impl Entry {
         self.arm(io, token);
     }
 
-    /// Lets it wait for another grace period.
-    pub(super) fn extend(&mut self, io: &mut Io, token: Token) {
-        // A grace period of zero must not fire again at once.
-        self.terms.since = io.after(Duration::from_secs(1));
-        self.arm(io, token);
-    }
-
-    fn arm(&mut self, io: &mut Io, token: Token) {
+    pub(super) fn arm(&mut self, io: &mut Io, token: Token) {
         // A deadline in the past would pass for a suspension of the process.
         let expiry = self.terms.expiry(io).map(|at| at.max(io.now));
         io.set(&mut self.expiry, Timer::Held(token), expiry);

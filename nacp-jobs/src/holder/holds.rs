@@ -1,12 +1,22 @@
 //! The peers that are dialled without end, and so the apps that are waited for (specification, 18.1).
 
+use std::any::Any;
+use std::fmt::{Debug, Display};
+use std::sync::Arc;
+
 use nacp_link::Node;
 use nacp_proto::{AppId, Text};
 
 use crate::ids::HoldId;
 
+/// A driver's error from an attempt to connect. [`Endpoint::hold_error`](crate::Endpoint::hold_error) returns it for a downcast.
+pub trait HoldError: Any + Display + Debug + Send + Sync {}
+
+impl<T: Any + Display + Debug + Send + Sync> HoldError for T {}
+
+/// Oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Holds(Vec<Hold>);
+pub(crate) struct Holds(Vec<Hold>);
 
 #[derive(Debug)]
 struct Hold {
@@ -16,29 +26,29 @@ struct Hold {
     /// Only a connection shows that it is none.
     may_be_gateway: bool,
     /// Why the last attempt has failed, until one succeeds.
-    error: Option<Text>,
-}
-
-impl Hold {
-    fn covers(&self, app: &AppId) -> bool {
-        self.may_be_gateway || self.app.as_ref() == Some(app)
-    }
+    error: Option<Arc<dyn HoldError>>,
 }
 
 impl Holds {
-    pub(super) fn insert(&mut self, id: HoldId, app: Option<AppId>) {
+    pub(super) fn insert(&mut self, id: HoldId) {
         self.remove(id);
         self.0.reserve_exact(1);
         self.0.push(Hold {
             id,
-            app,
+            app: None,
             may_be_gateway: true,
             error: None,
         });
     }
 
-    pub(super) fn set_error(&mut self, id: HoldId, error: Text) {
-        if let Some(hold) = self.0.iter_mut().find(|hold| hold.id == id) {
+    pub(super) fn name(&mut self, id: HoldId, app: &AppId) {
+        if let Some(hold) = self.get_mut(id) {
+            hold.app = Some(app.clone());
+        }
+    }
+
+    pub(super) fn set_error(&mut self, id: HoldId, error: Arc<dyn HoldError>) {
+        if let Some(hold) = self.get_mut(id) {
             hold.error = Some(error);
         }
     }
@@ -47,37 +57,60 @@ impl Holds {
         self.0.retain(|hold| hold.id != id);
     }
 
-    /// Learns what a connected peer is. Returns whether it has a hold.
+    /// Learns what a connected peer is. Returns whether that concerns other apps: it is a gateway, or was the last that might be.
     pub(super) fn update(&mut self, node: &Node, app: &AppId) -> bool {
         let Some(info) = node.here(app) else {
             return false;
         };
-        let mut is_found = false;
+        let (mut is_found, had_gateway) = (false, self.may_have_gateway());
         for hold in self.0.iter_mut().filter(|it| it.app.as_ref() == Some(app)) {
             (hold.may_be_gateway, hold.error, is_found) = (info.is_gateway, None, true);
         }
-        is_found
+        (is_found && info.is_gateway) || had_gateway != self.may_have_gateway()
+    }
+
+    fn may_have_gateway(&self) -> bool {
+        self.0.iter().any(|hold| hold.may_be_gateway)
     }
 
     pub(super) fn covers(&self, app: &AppId) -> bool {
-        self.0.iter().any(|hold| hold.covers(app))
+        self.of(app).is_some() || self.may_have_gateway()
     }
 
-    pub(super) fn dials(&self, app: &AppId) -> bool {
-        self.0.iter().any(|hold| hold.app.as_ref() == Some(app))
+    /// Returns whether a new request is followed. An app that has connected by other means is not expected behind a gateway.
+    pub(crate) fn follows(&self, node: &Node, app: &AppId) -> bool {
+        let is_behind = || self.covers(app) && node.here(app).is_none() && !app.is_any();
+        (self.of(app).is_some() || is_behind()) && app != node.app_id()
     }
 
-    pub(super) fn first_error(&self) -> Option<&Text> {
-        self.0.iter().find_map(|hold| hold.error.as_ref())
+    /// Returns the error of an app's own hold, or else that of the latest one which may lead to the app.
+    pub(crate) fn error(&self, app: &AppId) -> Option<&Arc<dyn HoldError>> {
+        if let Some(own) = self.of(app) {
+            return own.error.as_ref();
+        }
+        let gateways = self.0.iter().rev().filter(|hold| hold.may_be_gateway);
+        gateways.flat_map(|hold| &hold.error).next()
     }
 
-    /// Says why an app is not online: by its own connection if that is dialled, and otherwise by a gateway's.
-    pub(super) fn explain(&self, app: &AppId) -> Text {
-        let own = self.0.iter().find(|hold| hold.app.as_ref() == Some(app));
-        let mut routes = own.into_iter().chain(&self.0).filter(|it| it.covers(app));
-        match routes.find_map(|hold| hold.error.as_ref()) {
+    /// Says why an app is not online.
+    pub(crate) fn explain(&self, app: &AppId) -> Text {
+        match self.error(app) {
             Some(error) => Text::format(format_args!("cannot reach `{app}`: {error}")),
             None => Text::format(format_args!("`{app}` has not come online")),
         }
+    }
+
+    /// Returns a connection error if no app is online.
+    pub(crate) fn outage(&self, node: &Node) -> Option<&dyn HoldError> {
+        let error = self.0.iter().find_map(|hold| hold.error.as_deref());
+        error.filter(|_| node.online().next().is_none())
+    }
+
+    fn of(&self, app: &AppId) -> Option<&Hold> {
+        self.0.iter().find(|hold| hold.app.as_ref() == Some(app))
+    }
+
+    fn get_mut(&mut self, id: HoldId) -> Option<&mut Hold> {
+        self.0.iter_mut().find(|hold| hold.id == id)
     }
 }

@@ -6,9 +6,8 @@ use crate::caller::{HoldNote, is_holdable};
 use crate::io::result_of;
 
 impl Holder {
-    /// Looks at an event of the node, and gives subscriptions the driver's ids. Returns `true` if the event is the holder's alone.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others end no request")]
-    pub(crate) fn intercept(
+    pub(super) fn handle_event(
         &mut self,
         io: &mut Io,
         event: &mut Event,

@@ -1,17 +1,12 @@
 //! New requests, and their cancellation. A request is held only if it has no link, or older ones are waiting.
 
-use std::time::Instant;
-
-use nacp_link::Request;
-
-use super::entry::{Subscription, Terms};
+use super::entry::Subscription;
 use super::*;
 use crate::caller::Caller;
 use crate::submission::Submission;
 
 impl Holder {
-    /// Returns whether the call is held.
-    pub(crate) fn call(
+    pub(super) fn add_call(
         &mut self,
         io: &mut Io,
         request: &Request,
@@ -26,7 +21,7 @@ impl Holder {
         Ok(is_held)
     }
 
-    pub(crate) fn cancel_call(&mut self, io: &mut Io, token: Token) {
+    pub(super) fn remove_call(&mut self, io: &mut Io, token: Token) {
         if let Some(entry) = self.remove(io, token)
             && let Kind::Call { id: Some(id), .. } = entry.kind
         {
@@ -51,7 +46,7 @@ impl Holder {
         Ok(call)
     }
 
-    pub(crate) fn subscribe(
+    pub(super) fn add_subscription(
         &mut self,
         io: &mut Io,
         to: &AppId,
@@ -81,8 +76,11 @@ impl Holder {
         Ok(stream_of(token))
     }
 
-    /// Stops renewing a subscription. Returns its id on the present link.
-    pub(crate) fn unsubscribe(&mut self, io: &mut Io, stream: StreamId) -> Option<StreamId> {
+    pub(super) fn remove_subscription(
+        &mut self,
+        io: &mut Io,
+        stream: StreamId,
+    ) -> Option<StreamId> {
         let token = *self.streams.get(&stream)?;
         let Kind::Subscription(subscription) = self.remove(io, token)?.kind else {
             return None;

@@ -1,14 +1,13 @@
 //! What the task of a `forever()` shares with the dialler (specification, 4.1.8).
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use nacp_jobs::HoldId;
 use nacp_net::Target;
 use nacp_proto::{AppId, Payload};
 
 use super::supplier::Supplier;
-use crate::connect_error::ConnectError;
 use crate::mutex::Mutex;
 
 pub(crate) struct Forever {
@@ -17,8 +16,6 @@ pub(crate) struct Forever {
     /// Set under the driver's lock.
     pub(crate) app: OnceLock<AppId>,
     addresses: Box<[String]>,
-    /// Why the app is not online.
-    pub(crate) error: Mutex<Option<Arc<ConnectError>>>,
     /// A later `connect` that has registered at these addresses, for its credentials.
     pub(crate) renewal: Mutex<Option<Box<Renewal>>>,
 }
@@ -41,7 +38,6 @@ impl Forever {
                 .map(OnceLock::from)
                 .unwrap_or_default(),
             addresses: target.addresses().into(),
-            error: Mutex::default(),
             renewal: Mutex::default(),
         }
     }

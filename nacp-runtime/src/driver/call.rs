@@ -48,7 +48,7 @@ impl Driver {
         }
         let (since, limit) = (now(), submission.request.limit);
         let has_key = submission.request.key.is_some();
-        let sending = self.send_within(&to, limit, has_key, |state, now, limit| {
+        let sending = self.send_within(&to, since, limit, has_key, |state, now, limit| {
             submission.request.limit = limit;
             let before = state.evictions();
             let id = state.endpoint.submit_since(now, since, &submission)?;

@@ -18,19 +18,17 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Driver, State};
 use crate::clock::now;
 use crate::connect_error::ConnectError;
-use crate::dialler::Reconnector;
 use crate::dialler::attempt::{Attempt, Credentials, Dial};
 use crate::dialler::backoff::{Backoff, random};
 use crate::dialler::forever::Renewal;
+use crate::dialler::rests::Rests;
+use crate::dialler::round::{Round, Turn, spread};
+use crate::dialler::{Delays, Reconnector};
 use crate::reconnect::Reconnect;
 use crate::wakes::Wakes;
 
 /// The most distinct errors that one `connect` logs while it keeps trying.
 const MAX_LOGGED: usize = 16;
-
-/// How long an address may take if there are others to try: a gateway needs 3 s to find that an older connection of the app, at
-/// another gateway, is no more.
-pub(super) const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(super) const TERMINATED: ConnectError = ConnectError::Register(DialError::Terminated);
 
@@ -58,10 +56,10 @@ impl Driver {
         }
         let _connecting = Connecting::new(self);
         let (mut backoff, mut warnings) = (Backoff::new(Reconnect::default()), Warnings::default());
-        let mut denied = Denied::default();
+        let mut rests = Rests::default();
         loop {
             let network_changed = self.network.notified();
-            let error = match try_addresses(self, &mut target, &dial, &mut denied).await {
+            let error = match try_addresses(self, &mut target, &dial, &mut rests).await {
                 Err(error)
                     if dial.keeps_trying && !error.is_wrong() && backoff.may_heal(&error) =>
                 {
@@ -69,7 +67,8 @@ impl Driver {
                 }
                 ended => return ended,
             };
-            if denied.covers(&target) || (target.addresses().len() == 1 && error.is_permanent()) {
+            let is_denied = rests.next_attempt(now(), target.addresses()).is_none();
+            if is_denied || (target.addresses().len() == 1 && error.is_permanent()) {
                 return Err(error);
             }
             warnings.warn(&target, &error);
@@ -172,11 +171,9 @@ fn keep_online(
 ) {
     let (target, dial) = (attempt.target.clone().expect(app.clone()), attempt.redial());
     let credentials = Credentials::of(&target, &dial);
-    let is_gateway = state.node().here(app).is_some_and(|info| info.is_gateway);
     if let Some(present) = state.dialler.reconnector(app) {
         let loses_nothing = credentials.cover(present.credentials);
         if let Some(forever) = &present.forever {
-            present.is_gateway = is_gateway;
             let is_renewal = attempt.reconnect.is_enabled && attempt.has_registered();
             if is_renewal && loses_nothing && forever.is_at(&target) {
                 present.credentials = credentials;
@@ -207,10 +204,14 @@ fn keep_online(
     });
     let link_changed = Arc::new(Notify::new());
     let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
+    let is_gateway = state.node().here(app).is_some_and(|info| info.is_gateway);
     let reconnector = Reconnector {
         link_changed,
-        is_gateway,
-        holds_requests: attempt.reconnect.holds_requests,
+        delays: match attempt.reconnect.holds_requests {
+            true if is_gateway => Delays::All,
+            true => Delays::Own,
+            false => Delays::None,
+        },
         credentials,
         forever: None,
         last_attempt: None,
@@ -241,13 +242,13 @@ impl Redial {
             self.backoff.lasted(now().saturating_duration_since(since));
             Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;
             network_changed = driver.network.notified();
-            spread(&mut self.target);
+            spread(&mut self.target, random());
             let began = now();
             // A link that has worked outlasts a refusal, which may be an outage of the proxy's directory.
-            let denied = &mut Denied::default();
+            let rests = &mut Rests::default();
             // Boxed, because there is one such task for each link and it is usually idle.
             let result =
-                Box::pin(try_addresses(&driver, &mut self.target, &self.dial, denied)).await;
+                Box::pin(try_addresses(&driver, &mut self.target, &self.dial, rests)).await;
             if driver.lock().dialler.handle_redialled(&self.app, began) {
                 driver.wake_senders();
             }
@@ -272,56 +273,28 @@ impl Redial {
     }
 }
 
-/// Moves on to any other address. Apps that have lost one must not all move to the same next one.
-pub(super) fn spread(target: &mut Target) {
-    let others = target.addresses().len() - 1;
-    target.rotate(1 + (random() * others as f64) as usize);
-}
-
-/// The addresses for which a proxy has refused the password (specification, 14.7).
-#[derive(Default)]
-struct Denied(Vec<String>);
-
-impl Denied {
-    /// Returns the positions of the other addresses.
-    fn usable(&self, target: &Target) -> impl Iterator<Item = usize> {
-        let addresses = target.addresses().iter().enumerate();
-        addresses.filter_map(|(at, address)| (!self.0.contains(address)).then_some(at))
-    }
-
-    fn covers(&self, target: &Target) -> bool {
-        self.usable(target).next().is_none()
-    }
-}
-
-/// Tries each usable address in turn. Afterwards the one tried last is the target's first.
+/// Tries each address in turn, except those for which a proxy has refused the password (specification, 14.7).
 async fn try_addresses(
     driver: &Arc<Driver>,
     target: &mut Target,
     dial: &Dial,
-    denied: &mut Denied,
+    rests: &mut Rests,
 ) -> Result<AppId, ConnectError> {
-    let (mut untried, mut refusal) = (denied.usable(target).count(), None);
-    loop {
-        let next = denied.usable(target).next().unwrap_or(0);
-        target.rotate(next);
-        let limit = (untried > 1).then_some(ADDRESS_TIMEOUT);
-        let error = match try_address(driver, target, dial, limit).await {
+    let (mut round, mut failure) = (Round::default(), TERMINATED);
+    while let Some(turn) = round.next(now(), target, rests) {
+        let error = match try_address(driver, target, dial, turn).await {
             Err(error) if !error.is_wrong() => error,
             ended => return ended,
         };
         if error.is_refused_password() {
-            denied.0.push(target.address().to_owned());
+            rests.handle_refused_password(target.address());
         }
         // A caller with its own retry loop must learn of a refused password.
-        let error = refusal.unwrap_or(error);
-        if untried <= 1 || denied.covers(target) {
-            return Err(error);
+        if !failure.is_refused_password() {
+            failure = error;
         }
-        refusal = error.is_refused_password().then_some(error);
-        untried -= 1;
-        target.rotate(1);
     }
+    Err(failure)
 }
 
 /// Creates an attempt with fresh credentials.
@@ -351,7 +324,7 @@ pub(super) async fn try_address(
     driver: &Arc<Driver>,
     target: &Target,
     dial: &Dial,
-    limit: Option<Duration>,
+    turn: Turn,
 ) -> Result<AppId, ConnectError> {
     let attempt = Arc::new(prepare(driver, target, dial).await?);
     loop {
@@ -369,7 +342,7 @@ pub(super) async fn try_address(
         })?;
         let is_elsewhere = dial.is_none() && !is_tried(driver, &attempt);
         let mut settled = None;
-        if let Some((limit, dial)) = limit.zip(dial) {
+        if let Some((limit, dial)) = turn.limit.zip(dial) {
             let timer = sleep_until((now() + limit).into());
             settled = driver.scheduler.until(timer, pin!(outcome.settled())).await;
             if settled.is_none() {

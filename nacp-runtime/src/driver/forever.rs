@@ -1,5 +1,6 @@
 //! Targets that are dialled until `disconnect` or termination (specification, 4.1.8).
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -8,15 +9,16 @@ use nacp_proto::AppId;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::dial::{ADDRESS_TIMEOUT, Connecting, TERMINATED, Warnings, spread, try_address};
+use super::dial::{Connecting, TERMINATED, Warnings, try_address};
 use super::{Driver, State};
 use crate::clock::{now, sleep_until};
 use crate::connect_error::ConnectError;
-use crate::dialler::Reconnector;
 use crate::dialler::attempt::{Credentials, Dial};
 use crate::dialler::backoff::{Backoff, random};
 use crate::dialler::forever::Forever;
 use crate::dialler::rests::Rests;
+use crate::dialler::round::{Round, spread};
+use crate::dialler::{Delays, Reconnector};
 use crate::reconnect::Reconnect;
 
 impl Driver {
@@ -47,8 +49,7 @@ impl Driver {
                 .spawn_boxed(self.tasks.track_future(task.run()));
             let reconnector = Reconnector {
                 link_changed,
-                is_gateway: true,
-                holds_requests: false,
+                delays: Delays::None,
                 credentials,
                 last_attempt: None,
                 forever: Some(forever),
@@ -67,8 +68,8 @@ impl Driver {
 
     /// Returns why [`connect_forever`](Self::connect_forever) has not connected to an app, or else to what may be its gateway.
     pub fn connect_error(&self, to: &AppId) -> Option<Arc<ConnectError>> {
-        let state = self.lock();
-        state.dialler.error(state.endpoint.node(), to)
+        let error: Arc<dyn Any + Send + Sync> = self.lock().endpoint.hold_error(to).cloned()?;
+        error.downcast().ok()
     }
 }
 
@@ -78,7 +79,7 @@ impl State {
     pub(super) fn name_forever(&mut self, now: Instant, forever: &Forever, app: &AppId) {
         if let Some(reconnector) = self.dialler.take_unnamed(|it| it.order == forever.order) {
             forever.app.get_or_init(|| app.clone());
-            self.endpoint.hold(now, forever.hold(), Some(app));
+            self.endpoint.name_hold(now, forever.hold(), app);
             let loser = self.dialler.keep_revealed(app, reconnector);
             self.end_reconnectors(now, loser);
         }
@@ -95,8 +96,10 @@ impl State {
     }
 
     fn end_reconnectors(&mut self, now: Instant, ended: impl IntoIterator<Item = Reconnector>) {
-        for forever in ended.into_iter().filter_map(|it| it.forever) {
-            self.endpoint.end_hold(now, forever.hold());
+        for reconnector in ended {
+            if let Some(forever) = &reconnector.forever {
+                self.endpoint.end_hold(now, forever.hold());
+            }
         }
     }
 }
@@ -109,6 +112,8 @@ struct Task {
     dial: Dial,
     backoff: Backoff,
     rests: Rests,
+    /// Outlives the endpoint's reference, because dropping an error can run user code, which must not run under the lock.
+    reported: Option<Arc<ConnectError>>,
 }
 
 impl Task {
@@ -130,6 +135,7 @@ impl Task {
             backoff: Backoff::new(std::mem::replace(&mut dial.reconnect, Reconnect::OFF)),
             dial,
             rests: Rests::default(),
+            reported: None,
         })
     }
 
@@ -160,12 +166,12 @@ impl Task {
         }
         self.backoff.is_in_use = false;
         self.rests.reset();
-        self.set_error(None);
+        self.reported = None;
     }
 
     /// Waits for the next attempt. Returns `true` if the app has come online instead.
     async fn pause(&mut self, network_changed: impl Future<Output = ()>) -> bool {
-        spread(&mut self.target);
+        spread(&mut self.target, random());
         let now = now();
         let until = match self.rests.next_attempt(now, self.target.addresses()) {
             Some(at) if at == now => now.checked_add(self.driver.next_delay(&mut self.backoff)),
@@ -185,17 +191,18 @@ impl Task {
     /// Tries each address that is not resting. Returns whether the app is online.
     async fn try_addresses(&mut self, warnings: &mut Warnings) -> bool {
         self.renew();
-        let mut is_refused_by_app = false;
-        for untried in (1..=self.target.addresses().len()).rev() {
-            if !self.rests.is_resting(now(), self.target.address()) {
-                let Err(error) = self.try_address(untried).await else {
-                    return true;
-                };
-                warnings.warn(&self.target, &error);
-                is_refused_by_app |= !self.backoff.may_heal(&error);
-                self.handle_failed(error);
+        let (mut round, mut is_refused_by_app) = (Round::default(), false);
+        while let Some(turn) = round.next(now(), &mut self.target, &self.rests) {
+            let mut target = self.target.clone();
+            if let Some(app) = self.forever.app.get() {
+                target = target.expect(app.clone());
             }
-            self.target.rotate(usize::from(untried > 1));
+            let Err(error) = try_address(&self.driver, &target, &self.dial, turn).await else {
+                return true;
+            };
+            warnings.warn(&self.target, &error);
+            is_refused_by_app |= !self.backoff.may_heal(&error);
+            self.handle_failed(error);
         }
         if (is_refused_by_app || self.resting().all(|is_resting| is_resting))
             && let Some(app) = self.forever.app.get()
@@ -206,42 +213,19 @@ impl Task {
         false
     }
 
-    async fn try_address(&self, untried: usize) -> Result<AppId, ConnectError> {
-        let mut target = self.target.clone();
-        if let Some(app) = self.forever.app.get() {
-            target = target.expect(app.clone());
-        }
-        let has_others = self
-            .resting()
-            .take(untried)
-            .skip(1)
-            .any(|is_resting| !is_resting);
-        let limit = has_others.then_some(ADDRESS_TIMEOUT);
-        try_address(&self.driver, &target, &self.dial, limit).await
-    }
-
     fn handle_failed(&mut self, error: ConnectError) {
         let address = self.target.address();
         if error.is_refused_password() {
             self.rests.handle_refused_password(address);
         } else if error.is_refusal() {
             self.rests.handle_refused(now(), address, random());
-        } else if self.resting().any(|is_resting| is_resting) && self.forever.error.lock().is_some()
-        {
+        } else if self.resting().any(|is_resting| is_resting) && self.reported.is_some() {
             // The refusal at the other address is what the user can act on.
             return;
         }
-        let text = error.to_string();
-        self.driver
-            .lock()
-            .endpoint
-            .handle_hold_error(self.forever.hold(), &text);
-        self.set_error(Some(error));
-    }
-
-    fn set_error(&self, error: Option<ConnectError>) {
-        let _dropped_unlocked =
-            std::mem::replace(&mut *self.forever.error.lock(), error.map(Arc::new));
+        let (hold, error) = (self.forever.hold(), Arc::new(error));
+        (self.driver.lock().endpoint).handle_hold_error(hold, Arc::<ConnectError>::clone(&error));
+        self.reported = Some(error);
     }
 
     /// Adopts the credentials of a later `connect`.

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::poll_immediate;
 use nacp_jobs::Endpoint;
 use nacp_link::{LinkState, Refused, Request, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
@@ -21,8 +22,8 @@ impl Driver {
     ///
     /// Cancelling withdraws the request unless it has been transmitted.
     pub async fn request(self: &Arc<Self>, mut request: Request) -> Settlement {
-        let (to, since) = (request.to.clone(), now());
-        let sending = self.send_within(&to, request.limit, false, move |state, now, limit| {
+        let (to, since, limit) = (request.to.clone(), now(), request.limit);
+        let sending = self.send_within(&to, since, limit, false, move |state, now, limit| {
             request.limit = limit;
             state.send_awaited(|endpoint, token| endpoint.request(now, since, &request, token))
         });
@@ -121,44 +122,30 @@ impl Driver {
         }
     }
 
-    /// As [`send`](Self::send), within a time limit, of which `send` is given what remains.
+    /// As [`send`](Self::send), within a time limit from `since`, of which `send` is given what remains.
     pub(super) async fn send_within<T>(
         self: &Arc<Self>,
         to: &AppId,
+        since: Instant,
         limit: Option<Duration>,
         has_key: bool,
         mut send: impl FnMut(&mut State, Instant, Option<Duration>) -> Result<T, Refused>,
     ) -> Result<T, Undelivered> {
-        let since = now();
         let deadline = limit.and_then(|limit| since.checked_add(limit));
-        let sending = self.send(to, |state, now| {
+        let mut sending = pin!(self.send(to, |state, now| {
             let limit = deadline.map(|at| at.saturating_duration_since(now));
             send(state, now, limit).map_err(|refused| state.unless_redialling(refused, to, since))
-        });
-        let (driver, app) = (Arc::clone(self), to.clone());
-        let timer = async move {
-            match limit {
-                None if !has_key => driver.hold_expired(&app).await,
-                _ => sleep_until(deadline).await,
-            }
-        };
-        match self.scheduler.until(timer, pin!(sending)).await {
-            Some(sent) => sent,
-            None if self.lock().endpoint.is_absent(to) => Err(Undelivered::Unreachable),
-            None => Err(Undelivered::Timeout),
+        }));
+        if let Some(sent) = poll_immediate(sending.as_mut()).await {
+            return sent;
         }
-    }
-
-    /// Completes when a send has waited for room for as long as it could have been held.
-    async fn hold_expired(&self, app: &AppId) {
-        let mut limit = self.lock().endpoint.hold_limit(app);
         loop {
-            sleep_until(limit.and_then(|limit| now().checked_add(limit))).await;
-            if self.lock().endpoint.is_absent(app) {
-                return;
+            let until =
+                (self.lock().endpoint).check_waiting(now(), since, to, deadline, has_key)?;
+            let timer = sleep_until(until);
+            if let Some(sent) = self.scheduler.until(timer, sending.as_mut()).await {
+                return sent;
             }
-            // The link's backpressure has no limit.
-            limit = limit.max(Some(Duration::from_secs(1)));
         }
     }
 

@@ -36,7 +36,7 @@ impl Driver {
             events: ItemQueue::new(self.options.stream_capacity),
         });
         let since = now();
-        let sending = self.send_within(&shared.app, None, false, |state, now, _| {
+        let sending = self.send_within(&shared.app, since, None, false, |state, now, _| {
             let (id, pending) = state.send_awaited(|endpoint, token| {
                 endpoint.subscribe(now, since, &shared.app, &shared.pattern, token)
             })?;
