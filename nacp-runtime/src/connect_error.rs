@@ -1,5 +1,7 @@
 //! Why a connection attempt failed.
 
+use std::fmt;
+
 use nacp_link::DialError;
 use nacp_net::{TargetError, TransportError};
 use nacp_transport_tcp::Fault;
@@ -41,10 +43,10 @@ pub enum ConnectError {
 }
 
 /// Why a function did not supply a credential.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum CredentialError {
-    /// It returned this error, or a value that cannot be encoded. The message omits it, because it may quote a secret.
+    /// It returned this error, or a value that cannot be encoded. `Display` and `Debug` omit it, because it may quote a secret.
     #[error("the credential function failed")]
     Failed(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// It panicked.
@@ -53,6 +55,16 @@ pub enum CredentialError {
     /// It did not finish within 10 s, and its future was dropped.
     #[error("the credential function timed out")]
     TimedOut,
+}
+
+impl fmt::Debug for CredentialError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Failed(_) => "Failed(..)",
+            Self::Panicked => "Panicked",
+            Self::TimedOut => "TimedOut",
+        })
+    }
 }
 
 /// Returns a hint to append to the reason code.

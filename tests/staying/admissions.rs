@@ -7,7 +7,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use nacp::auth::Admission;
 use nacp::connection::MemoryTransport;
 use nacp::middleware::Incoming;
-use nacp::{AbilityContext, Builder, HandlerError, JobContext, NApp, RequestError, Undelivered};
+use nacp::{
+    AbilityContext, Builder, HandlerError, JobContext, NApp, OverflowPolicy, RequestError,
+    Undelivered,
+};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -149,4 +152,22 @@ async fn neither_held_requests_nor_keyed_jobs_pass_to_another_principal() {
         [call.await.unwrap(), job.response().await],
         [gone.clone(), gone]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_wait_for_room_do_not_pass_to_another_principal() {
+    let server = NApp::builder("server").queue_max_count(1);
+    let (server, _client, policy) = start(server.overflow(OverflowPolicy::Wait)).await;
+    policy.set(user("ann").expires_at(UNIX_EPOCH));
+    server.revise_policy().await;
+    let call = || tokio::spawn(server.request::<()>("client", "show", "private"));
+    let calls = [call(), call(), call()];
+    sleep(secs(1)).await;
+    policy.set(user("bob"));
+    for call in calls {
+        let gone = Err(RequestError::Gone(Undelivered::PeerGone));
+        assert_eq!(call.await.unwrap(), gone);
+    }
+    let later = call().await.unwrap();
+    assert!(matches!(later, Err(RequestError::NotFound(_))), "{later:?}");
 }

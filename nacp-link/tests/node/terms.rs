@@ -238,6 +238,23 @@ fn another_principal_does_not_displace_a_live_app() {
 }
 
 #[test]
+fn a_displaced_instance_that_returns_as_another_principal_is_reported_as_that() {
+    let mut world = start();
+    for (is_first_instance, name) in [(true, "ann"), (false, "ann"), (true, "bob")] {
+        let mut hand = world.hand(SERVER, "c");
+        if !is_first_instance {
+            hand.restart();
+        }
+        hand.register(&mut world);
+        decide(&mut world, Verdict::Admit, &user(Some(name)));
+        hand.hang_up(&mut world);
+        world.run();
+    }
+    let causes = causes(&world);
+    assert_eq!(causes[causes.len() - 3], "principal-changed", "{causes:?}");
+}
+
+#[test]
 fn a_revision_replaces_the_expiry_or_drops_another_principals_link() {
     let mut world = start();
     let revise = |world: &mut World, wire: usize, terms| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use nacp_jobs::Effect;
-use nacp_link::{Event, PeerId};
+use nacp_link::{Cause, Event, PeerId};
 
 use super::deferred::Deferred;
 use super::{Driver, State, accept, dial, hub, store};
@@ -132,6 +132,9 @@ impl State {
             Event::Unsubscribed { subscription } => observers.remotes.remove(&subscription),
             Event::Link(change) => {
                 observers.watches.push(&change, wakes);
+                if change.cause == Cause::PrincipalChanged {
+                    pending.senders.handle_principal_changed(&change.app);
+                }
                 wakes.wake(pending.senders.waker(&change.app));
                 if self.dialler.handle_link(&change.app) {
                     wakes.wake(pending.senders.wakers());

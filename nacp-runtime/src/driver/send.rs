@@ -98,15 +98,18 @@ impl Driver {
         let first = self
             .scheduler
             .hand_off(|| self.feed(Flush::AfterGathering(to), first));
-        let queue = match first {
+        let (queue, principal) = match first {
             Ok(result) => return cooperate_on_error(result).await,
-            Err(queue) => queue,
+            Err(entered) => entered,
         };
         let _queued = Queued { driver: self, to };
         // With a spent budget, the lock would yield before it has taken its place in the queue.
         let _front = unconstrained(queue.front.lock()).await;
         loop {
             let result = self.drive(|state, now| {
+                if queue.principal() != principal {
+                    return Some(Err(Undelivered::PeerGone));
+                }
                 // On an offline link it would evict a message that was sent before it.
                 let is_offline = state.node().link_state(to) == Some(LinkState::Offline);
                 if is_offline {

@@ -2,6 +2,7 @@
 
 use std::hint::cold_path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Wake, Waker};
 
 use hashbrown::HashMap;
@@ -13,6 +14,15 @@ use tokio::sync::{Mutex, Notify};
 pub(crate) struct WaitQueue {
     pub(crate) front: Mutex<()>,
     pub(crate) changed: Notify,
+    /// How often the app's name has passed to another principal. It changes only under the driver's lock.
+    principal: AtomicU32,
+}
+
+impl WaitQueue {
+    /// Returns a number that must be the same when a send leaves as when it began to wait (specification, 10.1.2).
+    pub(crate) fn principal(&self) -> u32 {
+        self.principal.load(Ordering::Relaxed)
+    }
 }
 
 impl Wake for WaitQueue {
@@ -42,10 +52,17 @@ impl WaitQueues {
         self.0.values().map(|(queue, _)| Arc::clone(queue).into())
     }
 
-    pub(crate) fn enter(&mut self, app: &AppId) -> Arc<WaitQueue> {
+    pub(crate) fn handle_principal_changed(&self, app: &AppId) {
+        if let Some((queue, _)) = self.0.get(app) {
+            queue.principal.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the queue and its [`principal`](WaitQueue::principal).
+    pub(crate) fn enter(&mut self, app: &AppId) -> (Arc<WaitQueue>, u32) {
         let (queue, len) = self.0.entry(app.clone()).or_default();
         *len += 1;
-        Arc::clone(queue)
+        (Arc::clone(queue), queue.principal())
     }
 
     pub(crate) fn leave(&mut self, app: &AppId) {

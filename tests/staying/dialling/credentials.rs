@@ -119,3 +119,16 @@ async fn neither_a_credential_nor_the_error_of_its_function_is_logged() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_error_of_its_function_is_only_the_source_of_the_connect_error() {
+    let agent = Site::default().agent().await;
+    let connect = agent.connect(TARGET);
+    let error = connect
+        .auth_with(|| ready(Err::<u8, _>("sesame")))
+        .await
+        .unwrap_err();
+    assert_eq!(format!("{error:?}"), "Credential(Failed(..))");
+    let source = std::error::Error::source(&error).unwrap();
+    assert_eq!(source.to_string(), "sesame");
+}

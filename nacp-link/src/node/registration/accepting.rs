@@ -246,8 +246,7 @@ impl Node {
                 self.probe_remote(peer, &app, gateway);
             }
         } else {
-            self.drop_if_displaced(&app, native);
-            self.accept(peer, &app);
+            self.accept(peer, &app, native);
         }
     }
 
@@ -288,12 +287,14 @@ impl Node {
     }
 
     /// Binds the app, answers its register, and sends what waits for it.
-    fn accept(&mut self, peer: PeerId, app: &AppId) {
-        self.finish_leaving(app);
-        self.drop_denied_link(peer, app);
+    fn accept(&mut self, peer: PeerId, app: &AppId, native: Option<Native>) {
         let applicant = self.peers.get(peer).and_then(|peer| peer.applicant());
         let terms = applicant.map(|it| it.terms.clone()).unwrap_or_default();
+        // First, because after any other cause the requests of the old link may be sent again.
         self.drop_if_other_principal(app, &terms);
+        self.drop_if_displaced(app, native);
+        self.finish_leaving(app);
+        self.drop_denied_link(peer, app);
         let Some(key) = self.open_link(app, true) else {
             return self.refuse_applicant(peer, Reason::LimitReached);
         };
@@ -311,7 +312,6 @@ impl Node {
             is_our_gateway,
             ..
         } = *applicant;
-        let native = register.info.native;
         self.bind(peer, key, register.info, terms, false);
         if is_our_gateway {
             self.add_gateway(key);

@@ -162,9 +162,9 @@ impl Node {
         if info.is_gateway && self.config.is_gateway {
             return self.fail_dial(id, Reason::DualGateway.into());
         }
-        if self.finish_leaving(app)
+        if self.drop_if_other_principal(app, &Terms::default())
+            || self.finish_leaving(app)
             || self.drop_if_displaced(app, info.native)
-            || self.drop_if_other_principal(app, &Terms::default())
         {
             // Our register announced the dropped link, so the attempt redials.
             return;
