@@ -236,6 +236,10 @@ impl Link {
         self.liveness.check(&self.cx, peer, out);
     }
 
+    pub(crate) fn check_blocked(&mut self, peer: &mut Peer, out: &mut Out) {
+        self.liveness.check_blocked(&self.cx, peer, out);
+    }
+
     pub(crate) fn probe(&mut self, peer: &mut Peer, out: &mut Out) {
         self.liveness.probe(&self.cx, peer, out);
     }

@@ -375,6 +375,9 @@ impl Peer {
         } else {
             self.own_bytes = self.own_bytes.saturating_add(bytes);
         }
+        if bytes >= transfers::LARGE {
+            self.watch_large(out);
+        }
         self.bulk.push_back(Submitted { bytes, of });
         self.transmit(Lane::Bulk, encoded, out);
     }

@@ -39,6 +39,10 @@ trait Feed {
     async fn whole(&self, size: usize) -> Out<String> {
         Ok("x".repeat(size))
     }
+
+    async fn measure(&self, text: String) -> Out<usize> {
+        Ok(text.len())
+    }
 }
 
 struct Server;
@@ -165,6 +169,41 @@ async fn silence_during_a_large_response_is_noticed_within_15_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn silence_under_an_argument_that_the_socket_does_not_take_is_noticed_within_15_seconds() {
+    // The silence begins before the call, in the middle of it, and just before a periodic heartbeat.
+    for (idle, sent) in [(100, 0), (100, 1000), (58_000, 1000)] {
+        for dials in [DIRECT, ROUTES[2]] {
+            let site = Site::new(dials).await;
+            site.network.throttle("client", 500_000);
+            sleep(ms(idle)).await;
+            let before = site.registers();
+            let call = site.feed.measure("x".repeat(2_000_000)).into_future();
+            let silence = async {
+                if sent > 0 {
+                    sleep(ms(sent)).await;
+                }
+                site.network.stall("client");
+                sleep(ms(15_000)).await;
+                site.registers()
+            };
+            let outcome = tokio::join!(biased; silence, call);
+            assert_eq!(outcome, (before + 1, Ok(2_000_000)), "{idle} {sent}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_argument_that_takes_minutes_keeps_its_connection() {
+    for dials in ROUTES {
+        let site = Site::new(dials).await;
+        site.network.throttle("client", 4000);
+        let before = site.registers();
+        assert_eq!(site.feed.measure("x".repeat(600_000)).await, Ok(600_000));
+        assert_eq!(site.registers(), before, "{dials:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_pause_of_a_transfer_costs_a_heartbeat() {
     let cases: [(&[u64], u64); 5] = [
         (&[], 0),
@@ -215,4 +254,23 @@ async fn a_change_of_network_replaces_only_a_dead_connection() {
         );
         site.network.freeze("client");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_network_does_not_wait_for_the_transfer_that_it_has_ended() {
+    let site = Site::new(DIRECT).await;
+    site.network.throttle("client", 500_000);
+    let before = site.registers();
+    let change = async {
+        sleep(ms(1000)).await;
+        site.network.freeze("client");
+        site.apps[0].network_changed();
+        sleep(ms(2200)).await;
+        site.registers()
+    };
+    let (response, registers) = tokio::join!(site.feed.whole(1_000_000).into_future(), change);
+    assert_eq!(
+        (response.unwrap().len(), registers),
+        (1_000_000, before + 1)
+    );
 }

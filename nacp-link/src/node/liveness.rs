@@ -67,8 +67,8 @@ impl Node {
             if link.gateway().is_some() {
                 return link.is_delayed(route, &mut self.out);
             }
-            // An app that registers again must not wait for the transfer that its crash has ended.
-            let window = if link.session().is_claimed() {
+            // A challenge must not wait for the transfer that a crash or a change of network has ended.
+            let window = if link.session().is_claimed() || link.liveness().is_challenging() {
                 LATELY
             } else {
                 self.config.ack_timeout
@@ -135,6 +135,17 @@ impl Node {
         for key in connected.collect::<Vec<_>>() {
             self.challenge(key);
             self.beat_early(key);
+        }
+    }
+
+    /// Checks a link whose transport still holds a large message, which has no ACK timeout yet.
+    pub(super) fn check_blocked(&mut self, key: LinkKey) {
+        if let Some(link) = self.links.get_mut(key)
+            // Without receipts, a slow transfer looks the same.
+            && link.session().supports(WireLevel::NOTICES)
+            && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
+        {
+            link.check_blocked(peer, &mut self.out);
         }
     }
 

@@ -41,10 +41,15 @@ impl Node {
             return;
         };
         if !peer.is_due(&mut self.out) {
-            if peer.poll_pause(&mut self.out)
-                && let Stage::Bound(link) = *peer.stage()
-            {
-                self.beat_early(link);
+            let has_paused = peer.poll_pause(&mut self.out);
+            let is_blocked = peer.poll_blocked(&mut self.out);
+            if let Stage::Bound(link) = *peer.stage() {
+                if has_paused {
+                    self.beat_early(link);
+                }
+                if is_blocked {
+                    self.check_blocked(link);
+                }
             }
             return;
         }

@@ -18,6 +18,9 @@ const SLOW: Duration = Duration::from_millis(500);
 /// With the default ACK timeout and a gateway's takeover probe, a silent connection is then noticed within 15 s.
 pub const TRANSFER_PAUSE: Duration = Duration::from_millis(2500);
 
+/// A socket with an empty buffer takes a smaller message at once, so the ACK timeout covers that.
+pub(super) const LARGE: u64 = 16 << 10;
+
 /// Behind so many unaccepted control messages, a receipt would come too late.
 const MAX_CONTROL_AHEAD: u64 = 256;
 
@@ -36,6 +39,8 @@ pub(super) struct Transfers {
     confirmed: Option<Instant>,
     /// When its watchers were.
     announced: Option<Instant>,
+    /// When the link is checked, if a large message of ours is still waiting for the transport.
+    blocked: Option<Instant>,
 }
 
 /// The parent id of a receipt. An app that does not know receipts ignores the ACK of such an id.
@@ -95,6 +100,28 @@ impl Peer {
             out.timers.set(&mut self.alarm, transfers.pause);
             has_paused
         })
+    }
+
+    /// A large message has been handed to the transport.
+    #[cold]
+    pub(super) fn watch_large(&mut self, out: &mut Out) {
+        let transfers = self.transfers.get_or_insert_default();
+        transfers.blocked = transfers.blocked.or_else(|| out.after(TRANSFER_PAUSE));
+        out.timers.set(&mut self.alarm, transfers.blocked);
+    }
+
+    /// Follows the peer's alarm. Returns `true` after each [`TRANSFER_PAUSE`] that ends with a large message unaccepted.
+    pub(crate) fn poll_blocked(&mut self, out: &mut Out) -> bool {
+        let Some(transfers) = &mut self.transfers else {
+            return false;
+        };
+        let is_due = transfers.blocked.take_if(|at| *at <= out.now()).is_some();
+        out.timers.set(&mut self.alarm, transfers.blocked);
+        let is_blocked = is_due && self.bulk.iter().any(|it| it.bytes >= LARGE);
+        if is_blocked {
+            self.watch_large(out);
+        }
+        is_blocked
     }
 
     /// Returns whether an incomplete message keeps arriving.

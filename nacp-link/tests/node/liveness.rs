@@ -2,7 +2,7 @@
 
 use nacp_link::{Admittance, Config, LinkState, MessageReport};
 use nacp_proto::Lane;
-use nacp_test_support::link::{ACCEPTOR, DIALLER, Serve, World, app, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, Serve, World, app, ms, quiet, secs};
 
 fn activity(world: &mut World, site: usize, of: &str) -> Option<u64> {
     world.node(site).activity(&app(of))
@@ -218,4 +218,26 @@ fn a_transfer_that_has_stopped_does_not_delay_a_takeover() {
     world.advance_to(secs(3));
     let expected = [(0, "online"), (3000, "offline"), (3000, "online")];
     assert_eq!(world.changes(0, "a"), expected);
+}
+
+#[test]
+fn a_large_message_that_is_not_accepted_has_a_native_link_checked() {
+    for (is_native, bytes, changes) in [(true, 16 << 10, 2), (true, 100, 1), (false, 16 << 10, 1)] {
+        let mut world = World::with([Config::new(app("b"))]);
+        let hand = match is_native {
+            true => world.native(0, "a"),
+            false => world.foreign(0, "a"),
+        };
+        hand.ack_all(&mut world, true);
+        world.run();
+        world.set_intake(hand.wire, ACCEPTOR, Intake::Stalled);
+        world.signal(0, "a", &"x".repeat(bytes));
+        world.advance_to(secs(29));
+        let expected = [(0, "online"), (12_500, "offline")];
+        assert_eq!(
+            world.changes(0, "a"),
+            expected[..changes],
+            "{is_native} {bytes}"
+        );
+    }
 }

@@ -51,10 +51,18 @@ impl Network {
 
     /// Discards everything on an app's current connections, in both directions.
     pub fn freeze(&self, app: &str) {
+        self.set_flow(app, Flow::Swallow);
+    }
+
+    /// Stops reading an app's current connections at both ends, so that writes block as on a dead TCP path.
+    pub fn stall(&self, app: &str) {
+        self.set_flow(app, Flow::Hold);
+    }
+
+    fn set_flow(&self, app: &str, flow: Flow) {
         for (from, to, faults) in &*self.connections.lock().unwrap() {
             if from == app || to == app {
-                faults.up(Flow::Swallow);
-                faults.down(Flow::Swallow);
+                faults.both(flow);
             }
         }
     }

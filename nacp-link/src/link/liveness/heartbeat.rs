@@ -97,6 +97,18 @@ impl Liveness {
         }
     }
 
+    /// As [`check`](Self::check), but the timeout starts at once, because a blocked transport accepts no heartbeat either.
+    pub(crate) fn check_blocked(&mut self, cx: &Context, peer: &mut Peer, out: &mut Out) {
+        self.check(cx, peer, out);
+        let activity = self.activity();
+        if let Some(pending) = &mut self.heartbeat.pending
+            && !pending.is_accepted
+        {
+            pending.activity = Some(activity);
+            self.heartbeat_accepted(cx, out);
+        }
+    }
+
     /// Restarts the timeout of a check if anything has arrived since it began, and returns whether it did. On a slow link, its
     /// ACK waits behind the transfer.
     pub(crate) fn extend_check(&mut self, timeout: Duration, out: &Out) -> bool {
