@@ -391,4 +391,10 @@ impl Endpoint {
         self.touch(now);
         self.worker.wait_idle(token);
     }
+
+    /// As [`Node::wait_delivered`], and also waits for the results that are still behind a job's parts.
+    pub fn wait_delivered(&mut self, now: Instant, token: Token) {
+        self.touch(now);
+        self.worker.wait_delivered(token);
+    }
 }

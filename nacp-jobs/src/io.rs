@@ -29,6 +29,9 @@ pub(crate) const PROBE: (Duration, Duration) = (Duration::from_millis(100), Dura
 /// Resending an evicted message at once would evict another.
 pub(crate) const EVICTION_DELAY: Duration = Duration::from_millis(100);
 
+/// How often a drain checks whether a caller has been offline for too long.
+pub(crate) const DRAIN_CHECK: Duration = Duration::from_secs(1);
+
 /// A heartbeat's response is not replayed after a disconnect, so the call would otherwise stay open as long as its link.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -72,6 +75,7 @@ pub(crate) enum Timer {
     StoreLinger,
     Positions(HandlerId),
     Vacancies,
+    Delivery,
     Readers(AppId),
     Control(JobId),
     Call(CallId),

@@ -149,6 +149,8 @@ impl Worker {
             self.runs
                 .handle_receipt(io, receipt, &mut self.jobs, &mut self.readers);
         }
+        self.lifecycle
+            .check_delivery(io, |io| self.readers.delays_drain(io));
         self.flush(io);
     }
 

@@ -121,23 +121,36 @@ const HANDED_BACK: [&str; 3] = [
     "the worker's event loop is ending",
 ];
 
+/// What the payload of a refusal says about its request.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Refusal {
+    is_unavailable: bool,
+    #[serde(default)]
+    has_started: bool,
+    #[serde(default)]
+    error: String,
+}
+
+impl Refusal {
+    fn has_started(&self) -> bool {
+        self.has_started || HANDED_BACK.iter().any(|text| self.error.starts_with(text))
+    }
+}
+
 /// Returns whether a response refuses its request before the start, because the app takes no work at the moment.
 pub(crate) fn is_unavailable(response: &Response) -> bool {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Refusal {
-        is_unavailable: bool,
-        #[serde(default)]
-        has_started: bool,
-        #[serde(default)]
-        error: String,
-    }
-    matches!(&response.outcome, Outcome::NotOk { why: Some(why) } if why == "processor-rejected")
-        && response.payload.decode().is_ok_and(|it: Refusal| {
-            it.is_unavailable
-                && !it.has_started
-                && !HANDED_BACK.iter().any(|text| it.error.starts_with(text))
-        })
+    let Outcome::NotOk { why: Some(why) } = &response.outcome else {
+        return false;
+    };
+    let is_unstarted = |it: Refusal| it.is_unavailable && !it.has_started();
+    matches!(why.as_str(), "processor-rejected" | "limit-reached")
+        && response.payload.decode().is_ok_and(is_unstarted)
+}
+
+/// Returns whether the payload of a refusal hands back work that has begun (specification, 4.9.4).
+pub fn is_handed_back(refusal: &Payload) -> bool {
+    refusal.decode().is_ok_and(|it: Refusal| it.has_started())
 }
 
 /// What goes with a `whyNotOk` of ours.

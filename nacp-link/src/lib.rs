@@ -131,7 +131,7 @@ mod transmit;
 mod undelivered;
 mod wire_level;
 
-pub use answer::{ANSWER_LOST, Answer};
+pub use answer::{ANSWER_LOST, Answer, is_handed_back};
 pub use change::{Cause, LinkChange, LinkState};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]

@@ -2,13 +2,13 @@
 
 mod fixture;
 mod limits;
+mod moving;
 
 use nacp::jobs::JobState;
-use nacp::{RequestError, Undelivered};
-use serde_json::json;
+use nacp::{NApp, Reconnect, RequestError, Undelivered};
 use tokio::time::{Instant, sleep};
 
-use fixture::{PATHS, Path, Site, drain, results, secs, spawn};
+use fixture::{PATHS, Path, Site, WorkClient, drain, results, secs, spawn};
 
 #[tokio::test(start_paused = true)]
 async fn requests_wait_for_a_late_server_and_start_in_order() {
@@ -172,6 +172,29 @@ async fn a_drain_delivers_its_result_across_a_short_outage_and_gives_up_after_a_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_drain_also_waits_for_a_result_behind_the_parts_of_a_keyed_job() {
+    for (returns, seconds) in [(true, 5), (false, 15)] {
+        let site = Site::new(Path::Named).await;
+        let server = site.serve().await;
+        let other = NApp::builder("other").transport(site.network.clone());
+        let other = other.reconnect(Reconnect::OFF).start().await.unwrap();
+        other.connect("server@here").await.unwrap();
+        let present = spawn(site.client.slow_part(2).key("k")).await;
+        let absent = spawn(WorkClient::new(&other, "server").slow_part(2).key("k")).await;
+        site.network.cut();
+        let (draining, start) = (drain(&server), Instant::now());
+        sleep(secs(5)).await;
+        assert_eq!(results(vec![present]).await, [Ok(2)]);
+        if returns {
+            other.connect("server@here").await.unwrap();
+            assert_eq!(results(vec![absent]).await, [Ok(2)]);
+        }
+        draining.await.unwrap();
+        assert_eq!(start.elapsed().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_drain_does_not_wait_for_a_deferred_ack() {
     let site = Site::new(Path::Named).await;
     let server = site.serve().await;
@@ -203,21 +226,5 @@ async fn a_queued_keyed_job_moves_to_the_next_instance_also_without_its_handle()
         let _server = site.serve().await;
         assert_eq!(results(vec![queued]).await, [Ok(2)]);
         assert_eq!(site.starts(), [10, 1, 2]);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_job_that_is_handed_back_after_its_start_is_not_sent_again() {
-    let site = Site::new(Path::Named).await;
-    let _server = site.serve().await;
-    for refusal in [
-        json!({"error": "stopped", "isUnavailable": true, "hasStarted": true}),
-        json!({"error": "the worker is shutting down: killed", "isUnavailable": true}),
-    ] {
-        let error = RequestError::from(site.client.hand_back(refusal).await.unwrap_err());
-        assert_eq!(
-            (error.why(), site.starts()),
-            (Some("processor-rejected"), vec![0])
-        );
     }
 }

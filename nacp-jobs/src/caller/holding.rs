@@ -72,7 +72,7 @@ impl Caller {
         if let Some(call) = self.calls.get(&id) {
             let note = HoldNote::Returned {
                 settlement: Box::new(settlement),
-                was_queued: call.status.place.is_some(),
+                was_queued: call.may_be_queued(),
                 retry: call.retry,
             };
             self.hold_notes.push_back((id, note));
@@ -82,11 +82,16 @@ impl Caller {
 }
 
 impl Call {
+    /// A job that is paused before its start has no place in the queue.
+    const fn may_be_queued(&self) -> bool {
+        self.status.place.is_some() || self.status.is_paused
+    }
+
     /// Returns whether the present request would be sent again with its signals, should it turn out not to have started.
     pub(super) fn may_move(&self) -> bool {
         // A worker without a store accepts a keyed job, and still refuses it if it drains before the start.
         let is_queued =
-            self.state == State::Accepted && self.status.place.is_some() && !self.status.is_stored;
+            self.state == State::Accepted && self.may_be_queued() && !self.status.is_stored;
         (self.is_holdable || self.is_dispatched)
             && (self.state == State::Sent || is_queued)
             && !self.is_pinned

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp_link::{Answered, Settlement, Token, Undelivered};
+use nacp_link::{Answered, Settlement, Token, Undelivered, is_handed_back};
 use nacp_proto::{MessageId, Outcome as Verdict};
 
 use super::call::Call;
@@ -186,7 +186,12 @@ impl Call {
                 self.void(request);
                 Some(Next::Unassign(Note::Reclaimed))
             } else if failure.is_unavailable {
-                self.after_unavailable(request)
+                // Elsewhere it would run a second time, or without some of its input.
+                let is_spent = is_handed_back(payload) || !self.signals.is_complete();
+                match self.is_at_most_once && is_spent {
+                    true => None,
+                    false => self.after_unavailable(request),
+                }
             } else if self.abort.is_some() {
                 self.after_error_of_aborted(io, class)
             } else if failure.is(Failure::PERMANENT) {

@@ -126,7 +126,7 @@ impl Endpoint {
             Timer::StoreRetry => self.worker.handle_store_retry(),
             Timer::Positions(handler) => self.worker.handle_positions_due(handler),
             // The worker advances after any timer.
-            Timer::Vacancies => {}
+            Timer::Vacancies | Timer::Delivery => {}
             Timer::Readers(app) => self.handle_room(&app),
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
             Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),

@@ -240,6 +240,15 @@ impl Readers {
         self.all.iter().map(|(id, reader)| (*id, &**reader))
     }
 
+    /// Returns whether a drain must wait for a response that is still behind parts. It waits for no bystander.
+    pub(crate) fn delays_drain(&self, io: &Io) -> bool {
+        self.all.values().any(|reader| {
+            reader.ending.is_some()
+                && !reader.status.is_read_only
+                && !io.node.is_long_offline(io.now, &reader.from)
+        })
+    }
+
     pub(crate) fn progress(&self, io: &mut Io, job: JobId, update: &Payload) {
         for (_, reader) in self.of(job) {
             io.progress(&reader.running, update);

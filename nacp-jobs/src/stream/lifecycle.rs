@@ -1,7 +1,6 @@
 //! Begins and ends streams with their jobs (specification, 17.1 and 17.5).
 
 use std::task::Poll;
-use std::time::Duration;
 
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Signal, Text};
@@ -15,11 +14,8 @@ use super::{Command, Streams};
 use crate::effect::{Effect, Start};
 use crate::failure::Failure;
 use crate::ids::{CallId, RunId, StreamOwner};
-use crate::io::{Io, Timer};
+use crate::io::{DRAIN_CHECK, Io, Timer};
 use crate::wire::{MAX_NUMBER, Opening};
-
-/// How often a stream that ends for a drain checks on its caller.
-const DRAIN_CHECK: Duration = Duration::from_secs(1);
 
 impl Streams {
     /// Chooses the id and the first grant of a call. Without a worker there is no account yet, so the grant is the smallest.

@@ -68,7 +68,7 @@ impl Driver {
                 changed.await;
             }
             let mut delivery =
-                self.begin(|state, now, token| state.node().wait_delivered(now, token));
+                self.begin(|state, now, token| state.endpoint.wait_delivered(now, token));
             delivery.settled().await;
         };
         self.within(limit, drained).await;

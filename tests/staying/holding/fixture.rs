@@ -39,9 +39,17 @@ pub(super) trait Work {
             nacp::Payload::new(&refusal)?,
         ))
     }
+    /// Its result waits behind a part.
+    async fn slow_part(&self, ctx: JobContext, seconds: u32) -> Out {
+        self.slow_call(seconds).await?;
+        ctx.part(&()).await?;
+        Ok(seconds)
+    }
     #[nacp(at_most = 1)]
-    async fn slow_job(&self, _: JobContext, seconds: u32) -> Out {
-        self.slow_call(seconds).await
+    async fn slow_job(&self, ctx: JobContext, seconds: u32) -> Out {
+        self.slow_call(seconds).await?;
+        ctx.pause_point().await?;
+        Ok(seconds)
     }
 }
 
@@ -124,7 +132,11 @@ impl Site {
 
     /// Starts a server, and lets every backoff pass.
     pub(super) async fn serve(&self) -> NApp {
-        let mut server = NApp::builder("server")
+        self.serve_with(|server| server).await
+    }
+
+    pub(super) async fn serve_with(&self, configure: fn(Builder) -> Builder) -> NApp {
+        let mut server = configure(NApp::builder("server"))
             .transport(self.network.clone())
             .handlers(self.starts.clone().into_handlers())
             .job("collect", collect);

@@ -32,7 +32,7 @@ async fn each_request_waits_one_grace_period_from_its_own_send_and_names_the_con
 #[tokio::test(start_paused = true)]
 async fn a_timeout_of_an_any_client_names_the_connection_error_unless_it_may_have_started() {
     let mut site = Site::new(Path::Named).await;
-    site.client = fixture::WorkClient::any(&site.app).with_timeout(secs(3));
+    site.client = WorkClient::any(&site.app).with_timeout(secs(3));
     let failed = results(site.send(0..3).await).await;
     let cause = site.app.connect_error("server").unwrap();
     let error = RequestError::Unreachable(format!("cannot reach any worker: {cause}").into());
@@ -187,7 +187,7 @@ async fn refused_requests_count_against_the_caps_through_their_retries() {
 #[tokio::test(start_paused = true)]
 async fn a_subscription_to_an_app_that_has_dialled_in_ends_with_its_link() {
     let site = Site::with(Path::Gateway, |it| it.listen("own")).await;
-    let guest = nacp::NApp::builder("guest").transport(site.network.clone());
+    let guest = NApp::builder("guest").transport(site.network.clone());
     let guest = guest.start().await.unwrap();
     guest.connect("client@own").await.unwrap();
     let mut events = site.app.subscribe("guest", "tick").await.unwrap();

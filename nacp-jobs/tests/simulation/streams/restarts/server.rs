@@ -266,10 +266,7 @@ impl Process {
     fn deliver_if_drained(&mut self, scene: &Scene) {
         if self.server.phase == Phase::FinishingCalls && self.server.handlers.is_empty() {
             let token = self.host.token();
-            self.host
-                .endpoint
-                .node_mut()
-                .wait_delivered(scene.env.now(), token);
+            self.host.endpoint.wait_delivered(scene.env.now(), token);
             self.server.phase = Phase::Delivering;
         }
     }
