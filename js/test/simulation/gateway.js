@@ -12,8 +12,9 @@ class GatewayApp extends NApp {
 }
 
 export class Gateway {
-  /** The latest socket of each app. */
+  /** The socket of each app's latest accepted register. That of a closed predecessor can arrive later, and is refused. */
   #sockets = new Map();
+  #socketsByChannel = new WeakMap();
   #world;
   #app;
   /** The share of the messages that is lost, until `lossesLeft` are. */
@@ -26,15 +27,19 @@ export class Gateway {
   constructor(world, { maxMessageBytes }) {
     this.#world = world;
     this.process = world.spawn();
-    this.process.queue("input", () => (this.#app = new GatewayApp("gateway", { limits: { maxMessageBytes } })));
+    this.process.queue("input", () => {
+      this.#app = new GatewayApp("gateway", { limits: { maxMessageBytes } });
+      this.#app.onlink = ({ app, channel }) => channel && this.#sockets.set(app, this.#socketsByChannel.get(channel));
+    });
   }
 
   accept(socket) {
-    this.#app.accept(new WebChannel(socket));
+    const channel = new WebChannel(socket);
+    this.#socketsByChannel.set(channel, socket);
+    this.#app.accept(channel);
     const { onmessage } = socket;
     socket.onmessage = ({ data }) => {
       const { type, from, to } = decode(new Assembler().push(data));
-      if (type === "register") this.#sockets.set(from, socket);
       if (to === "gateway") return onmessage({ data });
       if (this.#world.random() < this.loss && this.lossesLeft-- > 0) return this.#world.log(`the gateway loses a ${type} from ${from}`);
       const forward = () => this.#sockets.get(to)?.send(data);
