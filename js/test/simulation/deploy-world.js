@@ -16,6 +16,7 @@ export class DeployWorld extends Simulator {
   #link;
   /** Whether a server has ever ended without the client receiving its unregister. To the client that is a crash. */
   #hasMissedGoodbye = false;
+  #hasCut = false;
 
   /** Throws at the first violation, with the trace. */
   async run() {
@@ -63,6 +64,7 @@ export class DeployWorld extends Simulator {
   }
 
   cut({ app, isNoticedByPeer }) {
+    this.#hasCut = true;
     for (const socket of this.network.socketsOf(this.#hosts[app])) cut(socket, isNoticedByPeer);
   }
 
@@ -85,6 +87,7 @@ export class DeployWorld extends Simulator {
     link.onstate = () => {
       const { instance } = link.peer;
       if (known && instance && instance !== known) {
+        if (!this.#hasCut && this.#isOrdered) this.violate("4.9: a server has left without an unregister, although nothing was lost");
         this.#hasMissedGoodbye = true;
         for (const request of this.#requests) request.hasSeenCrash = true;
       }
