@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { unreachable } from "../src/base/error.js";
 import { CutApp, Wire, WireApp, dialled, made, native, never, until } from "./apps.js";
-import { settled, virtualTime, watch } from "./scenario.js";
+import { crash } from "./network.js";
+import { request, settled, virtualTime, watch } from "./scenario.js";
 
 const refusal = (name, whyNotOk) => (wire) => Object.assign(wire, { name }).answer(wire.heard[0], {}, { isOk: false, whyNotOk });
 
@@ -147,3 +149,34 @@ test("connect also resolves if the app registers between two attempts", async (t
   assert.equal(connecting.state, "resolved");
   await app.close();
 });
+
+const asJob = (wire, name, key) => request(wire, name, {}, { kind: "event", key });
+
+/** Leaves only an attempt's outcome, which the hub has not released. */
+const attempt = (wire) => request(wire, "NApp.attempt", [{ name: "brief", number: 1 }, {}], { kind: "event", key: "a" });
+
+for (const [what, start, longest, later = 0] of [
+  ["a running job", (wire) => asJob(wire, "never"), 2000],
+  ["a retained outcome", (wire) => asJob(wire, "brief", "k"), 2000],
+  ["a hub's attempt", attempt, 2000],
+  ["an outcome that has expired", (wire) => asJob(wire, "brief", "k"), 4000, 600_000],
+  ["a finished job without a key", (wire) => asJob(wire, "brief"), 4000],
+  ["a running call", (wire) => request(wire, "never"), 4000],
+]) {
+  test(`4.1.7: an app with ${what} redials within ${longest} ms`, async (t) => {
+    const advance = virtualTime(t);
+    t.mock.method(Math, "random", () => 1);
+    const { caller, wire } = await dialled({ abilities: { never }, jobs: { never, brief: () => 1 } });
+    t.after(() => crash(caller));
+    start(wire);
+    await advance(later);
+    const open = t.mock.method(caller, "open", (address) => Promise.reject(unreachable(address, "")));
+    wire.cut();
+    for (const [n, delay] of [100, 200, 400, 800, 1600, 3200, 4000, 4000].entries()) {
+      await advance(Math.min(delay, longest) - 1);
+      assert.equal(open.mock.callCount(), n);
+      await advance(1);
+      assert.equal(open.mock.callCount(), n + 1);
+    }
+  });
+}

@@ -19,6 +19,8 @@ const LONGEST_TRY = 10_000;
 const FALLBACK_AFTER = 4000;
 /** Milliseconds before a lost app is dialled again: at most the first, doubling up to the last. */
 const [FIRST_WAIT, LONGEST_WAIT] = [100, 4000];
+/** The longest wait of an app with jobs or outcomes. It leaves 1 s of a dispatcher's default failover delay to register. */
+const WORKER_WAIT = 2000;
 /** The longest wait while somebody waits for the first connection. */
 const IMPATIENT_WAIT = 1000;
 
@@ -53,6 +55,7 @@ const IMPATIENT_WAIT = 1000;
  * What `Dialler` needs of its app, beyond what other modules do.
  * @typedef {object} Host
  * @property {unknown} auth
+ * @property {{ hasWork: boolean }} handlers
  * @property {import("../transport/address.js").HttpProxy | "env"} [httpProxy]
  * @property {{ connectTimeout: number }} options
  * @property {import("./router.js").Router} router
@@ -230,7 +233,8 @@ export class Dialler {
         if (performance.now() - since > wish.wait) wish.wait = FIRST_WAIT;
         rotate(place().addresses);
       }
-      await sleeper.sleep(wish.failures?.restOf(place().addresses) || Math.random() * wish.wait);
+      const longest = this.#napp.handlers.hasWork ? Math.min(wish.wait, WORKER_WAIT) : wish.wait;
+      await sleeper.sleep(wish.failures?.restOf(place().addresses) || Math.random() * longest);
       wish.wait = Math.min(2 * wish.wait, LONGEST_WAIT);
       await this.#attempt(wish, place(), LONGEST_TRY, wish.forever?.denials).catch((error) => sleeper.isClosed || this.#redialFailed(wish, error));
     }

@@ -67,6 +67,11 @@ export class Handlers {
     return this.#until(() => this.#unfinished === 0 && this.#attempts.size === 0);
   }
 
+  /** Whether there is a job or an outcome, which a dispatcher or a hub would run again if it could not ask. */
+  get hasWork() {
+    return this.#keyed.size > 0 || this.#attempts.size > 0 || [...this.#tables.event.values()].some(({ slots }) => slots.isInUse);
+  }
+
   get draining() {
     return this.#draining.signal;
   }

@@ -85,6 +85,11 @@ export class KeyedJobs {
     this.#onevict = onevict;
   }
 
+  /** Unfinished jobs and retained outcomes. */
+  get size() {
+    return this.#jobs.size;
+  }
+
   /**
    * Returns the limit that one more unfinished job of a source would exceed, if any.
    * @param {string} source

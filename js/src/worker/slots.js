@@ -8,6 +8,11 @@ export class Slots {
   #running = new Set();
   #limit = Infinity;
 
+  /** Whether a job is running, as one is whenever another waits. */
+  get isInUse() {
+    return this.#running.size > 0;
+  }
+
   /** @param {number} limit */
   resize(limit) {
     this.#limit = limit;
