@@ -10,7 +10,7 @@ import { encode } from "../src/wire/cbor.js";
 import { frames } from "../src/wire/frames.js";
 import { SEGMENT, WORKER, encodeSegment } from "../src/wire/segment.js";
 import { NApp } from "../nacp.js";
-import { Wire, native } from "./apps.js";
+import { Wire, dialled, native } from "./apps.js";
 import { crash } from "./network.js";
 import { ack, ofType, range, request, requestsTo, responseTo, settled, virtualTime, watch } from "./scenario.js";
 
@@ -429,3 +429,38 @@ for (const isDrain of [false, true]) {
     assert.deepEqual(values(ofType(third, "signal")), ["unread", "new"]);
   });
 }
+
+const refuseAsFull = (wire, message) => wire.answer(message, { error: "full", isUnavailable: true }, { isOk: false, whyNotOk: "limit-reached" });
+
+for (const [what, start] of [
+  ["a call", (link, timeout) => link.request("work", 0, { timeout })],
+  ["a job", (link, timeout) => link.run("work", 0, { timeout }).response()],
+  ["a keyed job", (link, timeout) => link.run("work", 0, { key: "k", timeout }).response()],
+]) {
+  test(`4.9.4: ${what} that a full peer refuses is sent again, and times out with that refusal`, async (t) => {
+    const { link, up, advance } = await client(t);
+    const wire = await up();
+    const call = watch(start(link, 350));
+    for (const [n, delay] of [100, 100, 149].entries()) {
+      assert.equal(sent(wire).length, n + 1);
+      refuseAsFull(wire, sent(wire)[n]);
+      await advance(delay);
+    }
+    assert.equal(call.state, "pending");
+    await advance(1);
+    await advance(0);
+    assert.deepEqual([call.state, sent(wire).length], ["limit-reached", 3]);
+  });
+}
+
+test("4.9.4: `limit-reached` is final without `isUnavailable`, or without `forever`", async (t) => {
+  const { link, up } = await client(t);
+  const [wire, plain] = [await up(), await dialled()];
+  t.after(() => crash(plain.caller));
+  const jobs = [link, plain.link].map((it) => it.run("work", 0, { key: "k" }));
+  const responses = jobs.map((job) => watch(job.response()));
+  wire.answer(jobs[0], { error: "too much" }, { isOk: false, whyNotOk: "limit-reached" });
+  refuseAsFull(plain.wire, jobs[1]);
+  await settled();
+  assert.deepEqual(states(responses), ["limit-reached", "limit-reached"]);
+});

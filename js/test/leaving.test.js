@@ -97,3 +97,10 @@ test("4.9.1: an app that closes gives back a queued keyed job, and does not star
   await settled();
   assert.deepEqual([finishers.length, ofType(wire, "unregister")[0].payload.started], [1, [running]]);
 });
+
+test("4.9.4: an unregister does not list a job that was refused at a limit", async (t) => {
+  const { app, connect } = scenario(t, { jobs: { never }, limits: { maxJobs: 1 } });
+  const wire = await connect();
+  const [running, refused] = ["a", "b"].map((key) => request(wire, "never", {}, { kind: "event", key }));
+  assert.deepEqual([(await responseTo(wire, refused)).meta.whyNotOk, leave(app, wire).started], ["limit-reached", [running]]);
+});

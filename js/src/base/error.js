@@ -46,7 +46,7 @@ const HANDED_BACK = /^the worker('s machine or service is shutting down| is shut
 
 /** Returns whether a failure says that the request has not started, and may succeed later. */
 export function isUnavailable(reason, payload) {
-  if (reason !== "processor-rejected" || payload?.isUnavailable !== true) return false;
+  if ((reason !== "processor-rejected" && reason !== "limit-reached") || payload?.isUnavailable !== true) return false;
   return !payload.hasStarted && !(typeof payload.error === "string" && HANDED_BACK.test(payload.error));
 }
 

@@ -2,7 +2,7 @@
 // Keeps the requests for a `forever` peer that have no link, or that the peer has not started, and sends them again.
 
 import { onAbort } from "../jobs/abandon.js";
-import { RequestError } from "../base/error.js";
+import { RequestError, isUnavailable } from "../base/error.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
 
 /** Milliseconds until refused requests are repeated on a link that stays online: the age of the oldest, within these bounds. */
@@ -107,7 +107,7 @@ export class Holder {
   #hold(request, error) {
     const { signal, until, exceeds } = request;
     if (exceeds) return request.reject(new RequestError("limit-reached", { error: `the requests that wait for \`${this.#link.app}\` exceed \`${exceeds}\`` }));
-    if (error.reason === "processor-rejected") request.refusal = error;
+    if (isUnavailable(error.reason, error.payload)) request.refusal = error;
     const now = performance.now();
     const expiry = until < Infinity ? new Deadline(() => this.#expire(request), Math.min(until - now, MAX_TIMER)) : undefined;
     if (this.#link.state === "online") this.#scheduleRetry(request);
