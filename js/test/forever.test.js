@@ -464,3 +464,21 @@ test("4.9.4: `limit-reached` is final without `isUnavailable`, or without `forev
   await settled();
   assert.deepEqual(states(responses), ["limit-reached", "limit-reached"]);
 });
+
+for (const key of [undefined, "k"]) {
+  test(`18.3.1: a job ${key ? "with" : "without"} a key that was paused long before its start moves with its pause`, async (t) => {
+    const { link, up, advance } = await client(t, { grace: 1000 });
+    const [wire, job] = [await up(), link.run("work", 0, { key })];
+    const response = watch(job.response());
+    watch(job.pause());
+    for (const { id } of [job, ...ofType(wire, "signal")]) ack(wire, id);
+    request(wire, "NApp.state", { isAccepted: key !== undefined, isPaused: true }, { parentId: job.id });
+    await advance(5000);
+    refuse(wire, job);
+    goodbye(wire);
+    await advance(999);
+    const successor = await up("2");
+    const signals = ofType(successor, "signal").map(({ meta }) => [meta.parentId, meta.kind]);
+    assert.deepEqual([values(sent(successor)), signals, response.state], [[0], [[job.id, "pause"]], "pending"]);
+  });
+}

@@ -67,7 +67,7 @@ export class Job extends Stream {
   /** On a `forever` link: the controller that ends the job if it is held, now or later. */
   #holding;
   #isHeld = false;
-  /** Whether the worker has given the latest request a place in its queue. */
+  /** Whether the latest request may have waited in the worker's queue. */
   #wasQueued = false;
 
   name;
@@ -169,7 +169,7 @@ export class Job extends Stream {
 
   /** A worker without a store accepts a keyed job, and still gives it back if it shuts down before the start. */
   #isQueued(wasQueued) {
-    return this.#isRequestAccepted && !this.#submission.isStored && (wasQueued || this.state.place !== undefined);
+    return this.#isRequestAccepted && !this.#submission.isStored && (wasQueued || mayBeQueued(this.state));
   }
 
   /** Forgets a request that never started. Returns `false` if another one could not take its place. */
@@ -423,7 +423,7 @@ export class Job extends Stream {
       this.#submission.accepted(this.#link.peer, state.isStored === true);
       this.#signals.attach(this.#link, this.id);
     }
-    if (state.place !== undefined) this.#wasQueued = true;
+    if (mayBeQueued(state)) this.#wasQueued = true;
     if (state.isStored) this.#isConfirmed = true;
     if (state.isAborted) this.#confirmAbort();
     // What was accepted once is so for good.
@@ -434,3 +434,11 @@ export class Job extends Stream {
 }
 
 if (Symbol.dispose) Job.prototype[Symbol.dispose] = Job.prototype.detach;
+
+/**
+ * A job that is paused before its start has no place in the queue.
+ * @param {{ place?: number, isPaused?: boolean }} state
+ */
+function mayBeQueued({ place, isPaused }) {
+  return place !== undefined || isPaused === true;
+}
