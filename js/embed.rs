@@ -53,6 +53,7 @@ modules! {
     "src/link/holder.js",
     "src/link/link.js",
     "src/link/listeners.js",
+    "src/link/outage.js",
     "src/link/responder.js",
     "src/link/sentinel.js",
     "src/link/subscriptions.js",

@@ -39,7 +39,10 @@ export interface Context<P = unknown, C = any> {
    * `deadline`, or `dropped` when the caller drops its call of an ability. The handler is not stopped, and its response is still sent.
    */
   readonly givenUp: AbortSignal;
-  /** Fires when `NApp.drain` is called, with the `reason.kind` `draining`. The handler is not stopped, but one without an end should return. */
+  /**
+   * Fires when `NApp.drain` is called, with the `reason.kind` `draining`. The handler is not stopped, but one without an end should return.
+   * From then on, a handler with streams that has read this property is `cancelled` if its caller has been offline for 15 s.
+   */
   readonly draining: AbortSignal;
   /** When the caller's `timeout` expires, comparable with `Date.now()`. */
   readonly deadline?: number;

@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 
 import { native, never } from "./apps.js";
+import { collect } from "./network.js";
 import { ack, ofType, range, request, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
 
 const abilities = { never, echo: (value) => value };
@@ -103,4 +104,57 @@ test("4.9.4: an unregister does not list a job that was refused at a limit", asy
   const wire = await connect();
   const [running, refused] = ["a", "b"].map((key) => request(wire, "never", {}, { kind: "event", key }));
   assert.deepEqual([(await responseTo(wire, refused)).meta.whyNotOk, leave(app, wire).started], ["limit-reached", [running]]);
+});
+
+/** Starts a stream's handler, and drains its app when the caller has been offline for 5 s. It returns 1 ms before the 15 s are over. */
+async function drainStream(t, handler, { target = "NApp.stream", takesInput = false } = {}) {
+  const advance = virtualTime(t);
+  const { app, connect } = scenario(t);
+  const stream = { advance, connect };
+  app.stream("feed", (_, context) => handler((stream.context = context)), { takesInput });
+  const wire = await connect();
+  stream.id = request(wire, target, [{ name: "feed", id: 7, credit: 100 }, {}], { kind: "event" });
+  await settled();
+  wire.cut();
+  await advance(5000);
+  app.drain().then((isDrained) => (stream.isDrained = isDrained));
+  await advance(9999);
+  assert.deepEqual([stream.isDrained, stream.context.signal.aborted], [undefined, false]);
+  return stream;
+}
+
+async function* farewell({ draining }) {
+  await once(draining, "abort");
+  yield "goodbye";
+}
+
+for (const [what, handler, options] of [
+  ["the output", farewell],
+  ["the parts", farewell, { target: "feed" }],
+  ["the input", ({ draining, input }) => once(draining, "abort").then(() => collect(input)), { takesInput: true }],
+]) {
+  test(`12.4: a drain waits 15 s offline for ${what} of a handler that watches it`, async (t) => {
+    const stream = await drainStream(t, handler, options);
+    await stream.advance(1);
+    await stream.advance(0);
+    assert.deepEqual([stream.isDrained, stream.context.signal.reason?.kind], [true, "cancelled"]);
+  });
+}
+
+test("12.4: the stream of a handler that watches the drain continues if its caller returns in time", async (t) => {
+  const { advance, connect, context, id } = await drainStream(t, farewell);
+  const wire = await connect();
+  await advance(1);
+  for (const segment of ofType(wire, "signal")) ack(wire, segment.id);
+  assert.deepEqual([(await responseTo(wire, id)).meta.isOk, context.signal.aborted], [true, false]);
+});
+
+test("12.4: a drain waits for the stream of any other handler, until that looks at `draining`", async (t) => {
+  const stream = await drainStream(t, () => ["item"].values());
+  await stream.advance(5000);
+  assert.deepEqual([stream.isDrained, stream.context.signal.aborted], [undefined, false]);
+  assert.equal(stream.context.draining.aborted, true);
+  await stream.advance(0);
+  await stream.advance(0);
+  assert.equal(stream.isDrained, true);
 });

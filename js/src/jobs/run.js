@@ -41,6 +41,8 @@ export class Run {
   onhalt = new Set();
   /** Called when the handler is told to pause or stop, so that a wait for a stream can act as a pause point. */
   oncontrol;
+  /** @type {(() => void) | undefined} Called when `draining` fires, and so only for a handler that has asked for that signal. */
+  ondrain;
   /** Whether it is a job without a hub that has not started, and that its caller may therefore send elsewhere. */
   isReturnable = false;
 
@@ -113,8 +115,12 @@ export class Run {
   get draining() {
     if (!this.#draining) {
       const [own, shared] = [(this.#draining = new AbortController()), this.link.draining];
-      if (shared.aborted) own.abort(shared.reason);
-      else if (!this.#isAnswered) this.#unwatchDrain = onAbort(shared, () => own.abort(shared.reason));
+      const fire = () => {
+        own.abort(shared.reason);
+        this.ondrain?.();
+      };
+      if (shared.aborted) fire();
+      else if (!this.#isAnswered) this.#unwatchDrain = onAbort(shared, fire);
     }
     return this.#draining.signal;
   }

@@ -24,6 +24,7 @@ const STOP_DELAY = 100;
 export async function runWithStreams(run, { handler, takesInput }, { id, payload, opening }) {
   const streams = opening && new StreamRun(run, run.link.multiplexer.accept(opening, takesInput), takesInput);
   Object.defineProperty(run, "input", { get: () => (takesInput ? streams?.input : refuseInput()) });
+  const unwatch = limitDrain(run, streams);
   try {
     let result = await handler(payload, run);
     if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => sendPart(run, id, item)));
@@ -37,8 +38,28 @@ export async function runWithStreams(run, { handler, takesInput }, { id, payload
     await streams?.confirmed();
     throw error;
   } finally {
+    unwatch();
     streams?.close();
   }
+}
+
+/**
+ * A handler that ends for a drain cannot finish without its caller, so a long outage cancels it (specification, rule 12.4). Returns the
+ * function that stops watching.
+ * @param {Run} run
+ * @param {StreamRun | undefined} streams
+ */
+function limitDrain(run, streams) {
+  let unwatch = () => {};
+  const cancel = () => {
+    run.stop("cancelled", "the caller was offline during a drain");
+    streams?.close();
+  };
+  run.ondrain = () => (unwatch = run.link.watchOutage(cancel));
+  return () => {
+    run.ondrain = undefined;
+    unwatch();
+  };
 }
 
 function refuseInput() {

@@ -16,6 +16,7 @@ import { RECEIPT } from "../wire/ids.js";
 import { Job } from "../jobs/job.js";
 import { Lull } from "../delivery/lull.js";
 import { Multiplexer } from "../streams/multiplexer.js";
+import { Outage } from "./outage.js";
 import { Queries } from "../jobs/queries.js";
 import { Responder } from "./responder.js";
 import { SCHEDULING, parseScheduling } from "../jobs/scheduling.js";
@@ -51,7 +52,7 @@ export class Link extends Queries {
   #received;
   #currentRequests;
   #graceTimer;
-  #offlineAt;
+  #outage = new Outage();
   #theirs = {};
   /** The last session that another instance of the app has replaced. Its process may be alive, and unaware. */
   #displaced;
@@ -381,7 +382,12 @@ export class Link extends Queries {
 
   /** Resolves when the app has its responses. A hub confirms outcomes through its lease instead. */
   async deliver() {
-    if (!this.isLessor) await this.#responder.deliver(this.#offlineAt);
+    if (!this.isLessor) await this.#responder.deliver(this.#outage);
+  }
+
+  /** Calls `onlong` once the app has been offline for longer than a drain waits. Returns the function that stops watching. */
+  watchOutage(onlong) {
+    return this.#outage.watch(onlong);
   }
 
   /** Like `request`, for one that has no meaning beyond the current session, and is therefore never held. */
@@ -628,8 +634,7 @@ export class Link extends Queries {
 
   #become(state) {
     this.state = state;
-    this.#offlineAt = state === "offline" ? performance.now() : undefined;
-    this.#responder.handleState(this.#offlineAt);
+    this.#outage.handleState(state);
     if (state === "online" && this.#holder) {
       // Held requests may cause events, and are older than those of the callbacks.
       this.#subscriptions.resume();

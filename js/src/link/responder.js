@@ -307,17 +307,11 @@ export class Responder {
 
   /**
    * Resolves when the peer has the responses that exist now, or is not waited for any more.
-   * @param {number | undefined} offlineAt
+   * @param {import("./outage.js").Outage} outage
    */
-  deliver(offlineAt) {
-    this.#delivery ??= new Delivery(this.#sender.outbox.answered);
-    this.handleState(offlineAt);
+  deliver(outage) {
+    this.#delivery ??= new Delivery(this.#sender.outbox.answered, outage);
     return this.#delivery.ended;
-  }
-
-  /** @param {number | undefined} offlineAt When the link went offline, if it is. */
-  handleState(offlineAt) {
-    this.#delivery?.handleState(offlineAt);
   }
 
   /** Forgets what remains of a dropped link. */
