@@ -397,7 +397,8 @@ export interface Options<Api = unknown> {
   jobs?: JobHandlers<Api>;
   /**
    * The credential for apps that are dialled by name. It is sent only over `wss://`, `tls://` or loopback. A function, which may be async,
-   * is called before each dial. Its time counts towards that dial's limit of at most 10 s. If it throws, the dial fails and is retried.
+   * is called before each dial. It has 10 s of its own, by which `connect` can exceed `connectTimeout` for each address. If it throws or
+   * takes longer, the dial fails and is retried.
    */
   auth?: unknown;
   /** Node only. Applies to `tls://` and `wss://`. Each dial reads the object again; a listener reads it once. */

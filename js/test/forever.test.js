@@ -10,7 +10,7 @@ import { encode } from "../src/wire/cbor.js";
 import { frames } from "../src/wire/frames.js";
 import { SEGMENT, WORKER, encodeSegment } from "../src/wire/segment.js";
 import { NApp } from "../nacp.js";
-import { Wire, dialled, native } from "./apps.js";
+import { Wire, dialled, native, never } from "./apps.js";
 import { crash } from "./network.js";
 import { ack, ofType, range, request, requestsTo, responseTo, settled, virtualTime, watch } from "./scenario.js";
 
@@ -482,3 +482,28 @@ for (const key of [undefined, "k"]) {
     assert.deepEqual([values(sent(successor)), signals, response.state], [[0], [[job.id, "pause"]], "pending"]);
   });
 }
+
+/** Dials two addresses that never answer, with a credential function that takes `delay` milliseconds. */
+async function slowCredential(t, delay) {
+  const advance = virtualTime(t);
+  const [calls, dials] = [[], []];
+  const auth = () => new Promise((resolve) => calls.push(performance.now()) && setTimeout(resolve, delay, "token"));
+  const app = new NApp("app", { auth });
+  t.after(() => crash(app));
+  app.open = (address) => dials.push([address, performance.now()]) && never();
+  const connecting = watch(app.connect("server@localhost:1,localhost:2"));
+  while (connecting.state === "pending") await advance(1000);
+  return { calls, dials, failure: [connecting.state, performance.now()] };
+}
+
+test("4.1.9: the time of a credential function does not count towards that of the dials", async (t) => {
+  assert.deepEqual(await slowCredential(t, 9000), {
+    calls: [0, 13_000],
+    dials: [["localhost:1", 9000], ["localhost:2", 22_000]],
+    failure: ["response-timeout", 28_000],
+  });
+});
+
+test("4.1.9: a credential function has 10 s for each address, and a later result dials nothing", async (t) => {
+  assert.deepEqual(await slowCredential(t, 11_000), { calls: [0, 10_000], dials: [], failure: ["response-timeout", 20_000] });
+});

@@ -27,8 +27,15 @@ const IMPATIENT_WAIT = 1000;
 /** @typedef {import("../link/link.js").Link} Link */
 /** @typedef {import("./credentials.js").Credentials} Credentials */
 /** @typedef {{ addresses: string[] } & Credentials} Place */
-/** @typedef {(address: string, share: number) => Promise<boolean>} Attempt */
+/** @typedef {(address: string, share: Share) => Promise<boolean>} Attempt */
 /** @typedef {Map<string, RequestError>} Denials The addresses for which a proxy has rejected the credentials during one `connect`. */
+
+/**
+ * The time for one address. That of a credential function does not count (specification, rule 4.1.9).
+ * @typedef {object} Share
+ * @property {number} limit Milliseconds for the dial and the register.
+ * @property {number} [dialledAt] Set by `register` once it has the credentials.
+ */
 
 /**
  * An app that is to be online.
@@ -303,13 +310,13 @@ export class Dialler {
   /**
    * Who answers at an address.
    * @param {{ address: string } & Pick<Place, "headers">} where
-   * @param {number} limit
+   * @param {Share} share
    * @returns {Promise<string>}
    */
-  async #ask({ address, headers }, limit) {
+  async #ask({ address, headers }, share) {
     this.#checkWanted(this.#sleeper);
     const payload = { isGateway: false, decl: this.#napp.decl };
-    const { answer, channel } = await this.#exchange({ address, credentials: { headers }, to: "*", payload, limit }, () => this.#sleeper.isClosed);
+    const { answer, channel } = await this.#exchange({ address, credentials: { headers }, to: "*", payload, share }, () => this.#sleeper.isClosed);
     channel.close();
     return answer.from;
   }
@@ -354,9 +361,9 @@ export class Dialler {
    * Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another.
    * @param {Wish} wish
    * @param {{ address: string } & Omit<Place, "addresses">} where
-   * @param {number} limit
+   * @param {Share} share
    */
-  async #register({ link, sleeper }, { address, auth, headers }, limit) {
+  async #register({ link, sleeper }, { address, auth, headers }, share) {
     this.#checkWanted(sleeper);
     if (link.isDirect) return false;
     const { id, app } = link;
@@ -366,7 +373,7 @@ export class Dialler {
     // The peer would resume a session that the link has dropped, and replay its messages in vain.
     const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id;
     try {
-      const { answer, early, channel } = await this.#exchange({ address, credentials: { auth, headers }, to: app, payload, limit }, isObsolete);
+      const { answer, early, channel } = await this.#exchange({ address, credentials: { auth, headers }, to: app, payload, share }, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
@@ -385,7 +392,7 @@ export class Dialler {
 
   /**
    * Dials and sends a register, which is abandoned once it is obsolete.
-   * @param {{ address: string, credentials: Credentials, to: string, payload: object, limit: number }} request
+   * @param {{ address: string, credentials: Credentials, to: string, payload: object, share: Share }} request
    * @param {() => boolean} isObsolete
    */
   async #exchange(request, isObsolete) {
@@ -425,26 +432,28 @@ function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
 }
 
 /**
- * Tries each address once, within `limit` milliseconds in all. The one that succeeds is left at the front. A failure that can heal is
+ * Tries each address once, dialling for `limit` milliseconds in all. The one that succeeds is left at the front. A failure that can heal is
  * reported in preference, so that one wrong address does not end the retries of the others.
  * @template T
  * @param {string[]} addresses
  * @param {number} limit
- * @param {(address: string, share: number) => Promise<T>} attempt
+ * @param {(address: string, share: Share) => Promise<T>} attempt
  * @param {object} options
  * @param {Denials} [options.denials] These fail again without a dial, because repeating a password can lock the account.
  * @param {(error: RequestError) => void} [options.onskipped] Receives each failure that cannot heal and is not thrown.
  */
 async function tryEach(addresses, limit, attempt, { denials, onskipped }) {
-  const until = performance.now() + limit;
+  let time = limit;
   let transient;
   for (let left = addresses.length; ; left--) {
-    const time = until - performance.now();
+    /** @type {Share} */
+    const share = { limit: left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time };
     const [address] = addresses;
     try {
       if (denials?.has(address)) throw denials.get(address);
-      return await attempt(address, left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
+      return await attempt(address, share);
     } catch (error) {
+      if (share.dialledAt !== undefined) time -= performance.now() - share.dialledAt;
       rotate(addresses);
       if (error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
       if (error.cause instanceof ProxyDenial) denials?.set(address, error);

@@ -14,6 +14,8 @@ import { hasEnvelope, parsePeer } from "../wire/validation.js";
 
 /** Estimated memory that a register may take when decoded, beyond what its declaration may, and the entries of a map in it. */
 const [REGISTER_MEMORY, REGISTER_ENTRIES] = [4 << 20, 1024];
+/** Milliseconds for the functions that supply the credentials of one dial. */
+const CREDENTIAL_TIMEOUT = 10_000;
 
 /**
  * Passes each encoded message of a connection to `receive`, starting with the `early` ones, and closes the connection if that throws.
@@ -85,15 +87,16 @@ function buffer(early, max) {
  * Dials, sends a register, and waits for its answer. Resolves also with what came beside that. `sent` is called when the register is
  * on its way. `signal` closes the connection and rejects with `session-lost`.
  */
-export function register(napp, { address, credentials, to, payload, limit, sent, signal }) {
+export function register(napp, { address, credentials, to, payload, share, sent, signal }) {
   return new Promise((resolve, reject) => {
     const opening = new AbortController();
     let channel;
     let note;
+    let timer;
     let isOver = false;
     const end = (settle, outcome) => {
       isOver = true;
-      timer.cancel();
+      timer?.cancel();
       settle(outcome);
     };
     const fail = (error) => {
@@ -101,7 +104,10 @@ export function register(napp, { address, credentials, to, payload, limit, sent,
       opening.abort();
       channel?.close();
     };
-    const timer = new Deadline(() => fail("response-timeout"), limit);
+    const allow = (time) => {
+      timer?.cancel();
+      timer = new Deadline(() => fail("response-timeout"), time);
+    };
     signal?.addEventListener("abort", () => {
       opening.abort("obsolete");
       fail("session-lost");
@@ -127,9 +133,13 @@ export function register(napp, { address, credentials, to, payload, limit, sent,
       sent?.();
     };
     const open = ({ auth, headers }) => {
-      if (!isOver) napp.open(address, opening.signal, { ...security, headers }).then((opened) => greet(opened, auth)).catch(fail);
+      if (isOver) return;
+      share.dialledAt = performance.now();
+      allow(share.limit);
+      napp.open(address, opening.signal, { ...security, headers }).then((opened) => greet(opened, auth)).catch(fail);
     };
     if (areFixed(credentials)) return open(credentials);
+    allow(CREDENTIAL_TIMEOUT);
     note = "the `auth` or `httpHeaders` function has not returned";
     obtain(credentials, address).finally(() => (note = undefined)).then(open).catch(fail);
   });
