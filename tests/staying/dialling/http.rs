@@ -32,7 +32,10 @@ async fn each_handshake_has_fresh_headers_and_only_401_and_403_are_refusals() {
         let headers = move || {
             std::future::ready(RequestHeaders::new().with("X-Key", token().into_inner().unwrap()))
         };
-        let target = format!("server@ws://{}", listener.local_addr().unwrap());
+        let target = format!(
+            "server@ws://{}/?token=sesame",
+            listener.local_addr().unwrap()
+        );
         agent
             .connect(target)
             .http_headers_with(headers)
