@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp_proto::Source;
+use nacp_proto::{Patience, Source};
 use nacp_transport_tcp::deadline::timeout;
 use nacp_transport_tcp::{Address, Connection, Listener as TcpListener, Options};
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep_until};
 
 use crate::channel::Channel;
 use crate::error::TransportError;
@@ -44,6 +45,10 @@ pub(crate) struct HandshakeListener {
     handshakes: JoinSet<Option<Channel>>,
     /// The source of each unfinished handshake, oldest first.
     pending: Vec<(Source, AbortHandle)>,
+    capacity: usize,
+    /// Until then, new connections stay with the operating system.
+    paused_until: Option<Instant>,
+    patience: Patience,
     refused: OnRefused,
 }
 
@@ -53,18 +58,31 @@ impl HandshakeListener {
         options: Options,
         handshake: impl Handshake,
     ) -> Result<Box<dyn Listener>, TransportError> {
-        Ok(Box::new(Self {
-            listener: TcpListener::bind(host, options).await?,
-            handshake: Arc::new(handshake),
+        let listener = TcpListener::bind(host, options).await?;
+        let handshake = Arc::new(handshake);
+        Ok(Box::new(Self::new(listener, handshake, MAX_HANDSHAKES)))
+    }
+
+    fn new(listener: TcpListener, handshake: Arc<dyn Handshake>, capacity: usize) -> Self {
+        Self {
+            listener,
+            handshake,
             handshakes: JoinSet::new(),
             pending: Vec::new(),
+            capacity,
+            paused_until: None,
+            patience: Patience::default(),
             refused: OnRefused::default(),
-        }))
+        }
+    }
+
+    fn is_full(&mut self) -> bool {
+        self.pending.retain(|(_, task)| !task.is_finished());
+        self.pending.len() >= self.capacity
     }
 
     fn begin(&mut self, connection: Connection) {
-        self.pending.retain(|(_, task)| !task.is_finished());
-        if self.pending.len() >= MAX_HANDSHAKES {
+        if self.is_full() {
             self.evict();
         }
         let from = connection
@@ -121,13 +139,19 @@ async fn run(
 impl Listener for HandshakeListener {
     async fn accept(&mut self) -> Option<Channel> {
         loop {
+            if self.paused_until.is_none() && self.is_full() {
+                self.paused_until = self.patience.spend().map(|delay| Instant::now() + delay);
+            }
+            let pause = self.paused_until;
             tokio::select! {
                 Some(done) = self.handshakes.join_next() => {
                     if let Ok(Some(channel)) = done {
+                        self.patience.earn();
                         return Some(channel);
                     }
                 }
-                connection = self.listener.accept() => self.begin(connection),
+                () = sleep_until(pause.unwrap_or_else(Instant::now)), if pause.is_some() => self.paused_until = None,
+                connection = self.listener.accept(), if pause.is_none() => self.begin(connection),
             }
         }
     }
@@ -142,5 +166,73 @@ impl Listener for HandshakeListener {
 
     fn local_addr(&self) -> Option<SocketAddr> {
         Some(self.listener.local_addr())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpStream;
+
+    use super::*;
+
+    /// Takes 10 ms, or for ever at a silent port.
+    #[derive(Debug)]
+    struct Slow {
+        silent: Vec<SocketAddr>,
+    }
+
+    #[async_trait]
+    impl Handshake for Slow {
+        async fn perform(
+            &self,
+            it: Connection,
+            from: &mut Option<SocketAddr>,
+        ) -> io::Result<Channel> {
+            if self.silent.contains(&from.unwrap()) {
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            Ok(it.into())
+        }
+
+        fn address(&self, addr: Address) -> String {
+            addr.to_string()
+        }
+    }
+
+    /// Returns how many honest clients a listener with four places accepts before a handshake can time out.
+    async fn accepted(silent: usize, honest: usize) -> usize {
+        let address = SocketAddr::from(([127, 0, 0, 1], 0)).into();
+        let listener = TcpListener::bind(&address, Options::default())
+            .await
+            .unwrap();
+        let connect = |_| TcpStream::connect(listener.local_addr()).unwrap();
+        let clients: Vec<_> = (0..silent + honest).map(connect).collect();
+        let silent = clients[..silent].iter().map(|it| it.local_addr().unwrap());
+        let handshake = Arc::new(Slow {
+            silent: silent.collect(),
+        });
+        let mut listener = HandshakeListener::new(listener, handshake, 4);
+        let (end, mut count) = (Instant::now() + TIMEOUT / 2, 0);
+        loop {
+            tokio::select! {
+                _ = listener.accept() => count += 1,
+                // Small steps keep the paused clock from passing the sockets.
+                () = tokio::time::sleep(Duration::from_millis(1)) => {}
+            }
+            if Instant::now() >= end {
+                return count;
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_waits_for_places_instead_of_evicting_its_own_handshakes() {
+        assert_eq!(accepted(0, 100).await, 100);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_connections_are_still_evicted() {
+        assert_eq!(accepted(20, 1).await, 1);
     }
 }

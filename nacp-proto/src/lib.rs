@@ -84,6 +84,7 @@ mod frame_decoder;
 mod headers;
 mod message_id;
 mod message_type;
+mod patience;
 mod payload;
 mod reassembly;
 mod register;
@@ -110,6 +111,7 @@ pub use frame_decoder::FrameDecoder;
 pub use headers::{Headers, MAX_HEADERS, headers_len};
 pub use message_id::{MessageId, MessageIdError};
 pub use message_type::MessageType;
+pub use patience::Patience;
 pub use payload::{EpochMillis, Payload, PayloadError, PayloadReadError};
 pub use reassembly::{Reassembler, ReassemblyLimits};
 pub use register::{

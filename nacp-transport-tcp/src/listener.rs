@@ -102,27 +102,39 @@ impl Drop for Listener {
 /// Dropping the future has no side effects.
 pub async fn bind(address: &Address) -> io::Result<TcpListener> {
     tokio::task::coop::consume_budget().await;
-    match address.ip() {
-        // Windows sets `IPV6_V6ONLY` on every new socket. Elsewhere, that is the administrator's choice.
-        Some(SocketAddr::V6(addr)) if cfg!(windows) && addr.ip().is_unspecified() => {
-            let socket = TcpSocket::new_v6()?;
-            SockRef::from(&socket).set_only_v6(false)?;
-            socket.bind(addr.into())?;
-            socket.listen(BACKLOG)
-        }
-        Some(addr) => TcpListener::bind(addr).await,
-        None => {
-            let host = address.host();
-            let addrs: Vec<_> = lookup_host((host.as_str(), address.port()))
-                .await?
-                .collect();
-            TcpListener::bind(&addrs[..]).await
-        }
+    if let Some(addr) = address.ip() {
+        return listen(addr);
     }
+    let host = address.host();
+    let mut bound = Err(io::Error::new(
+        io::ErrorKind::InvalidInput,
+        "could not resolve to any address",
+    ));
+    for addr in lookup_host((host.as_str(), address.port())).await? {
+        bound = bound.or_else(|_| listen(addr));
+    }
+    bound
 }
 
-/// As in [`TcpListener::bind`].
-const BACKLOG: u32 = 128;
+fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    if !cfg!(windows) {
+        // On Windows, this would let another process take the port.
+        socket.set_reuseaddr(true)?;
+    } else if addr.is_ipv6() && addr.ip().is_unspecified() {
+        // Windows sets `IPV6_V6ONLY` on every new socket. Elsewhere, that is the administrator's choice.
+        SockRef::from(&socket).set_only_v6(false)?;
+    }
+    socket.bind(addr)?;
+    socket.listen(BACKLOG)
+}
+
+/// The connections that may wait to be accepted, unless the system allows fewer. A client beyond them repeats its SYN only after a
+/// second or more, and tokio's 128 are too few for a fleet that returns after a restart.
+const BACKLOG: u32 = 4096;
 
 /// Whether an error says something of a connection that was to be accepted, not of the listener.
 fn is_of_one_connection(error: &io::Error) -> bool {

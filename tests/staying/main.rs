@@ -3,6 +3,7 @@
 
 mod admissions;
 mod balancing;
+mod crowds;
 mod deploys;
 mod dialling;
 mod draining;

@@ -37,8 +37,15 @@ impl Driver {
         self.spawn(async move {
             while let Some(channel) = listener.accept().await {
                 driver.accept(channel);
+                while let Some(delay) = driver.defer_accept() {
+                    tokio::time::sleep(delay).await;
+                }
             }
         });
+    }
+
+    fn defer_accept(&self) -> Option<Duration> {
+        self.lock().node().defer_accept()
     }
 
     /// Takes over a connection that was accepted elsewhere.

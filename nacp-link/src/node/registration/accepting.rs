@@ -9,6 +9,13 @@ use crate::{Admittance, Authorize, Verdict};
 use nacp_proto::{Body, Decoded, Payload, Response, Version};
 
 impl Node {
+    /// Returns how long a listener should accept nothing and then ask again, because a new connection would close one that has yet
+    /// to register. Optional. Each delay uses up some [`Patience`](nacp_proto::Patience).
+    pub fn defer_accept(&mut self) -> Option<Duration> {
+        let is_full = self.admission.unregistered().len() >= self.config.max_unregistered_peers;
+        is_full.then(|| self.admission.patience.spend()).flatten()
+    }
+
     /// Tracks an unregistered connection. At the limit, evicts the oldest from the busiest source.
     pub(crate) fn admit_unregistered(&mut self, id: PeerId) {
         let unregistered = self.admission.unregistered();
@@ -313,6 +320,7 @@ impl Node {
             ..
         } = *applicant;
         self.bind(peer, key, register.info, terms, false);
+        self.admission.patience.earn();
         if is_our_gateway {
             self.add_gateway(key);
         } else if !self.gateways.is_chosen(app) {

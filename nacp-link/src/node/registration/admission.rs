@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use nacp_proto::Patience;
 use slotmap::SlotMap;
 
 use crate::ids::LinkKey;
@@ -16,6 +17,7 @@ pub(crate) struct Admission {
     /// Accepted connections that have not registered, oldest first.
     unregistered: VecDeque<PeerId>,
     pending: SlotMap<AuthorizeId, Pending>,
+    pub(super) patience: Patience,
 }
 
 /// What waits for the policy's verdict.
