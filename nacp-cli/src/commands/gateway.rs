@@ -35,7 +35,7 @@ All keys:
 
 SIGHUP reloads everybody, [tls] and [apps], and disconnects apps that are no
 longer admitted. Other keys need a restart. An invalid file changes nothing.
-docs/guide/service.md describes each key."#;
+docs/guide/gateway-hub-config.md describes each key."#;
 
 /// Run a gateway, which relays messages between connected apps
 #[derive(Debug, Clone, Args)]

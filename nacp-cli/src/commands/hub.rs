@@ -40,8 +40,8 @@ Beyond loopback, a file must say which apps may work on which jobs:
 Options override the keys of the same name. With PostgreSQL, further hubs wait
 as standbys, and a hub that has been replaced exits with code 6. SIGHUP reloads
 credentials, permissions, jobs, limits and schedules. --check prints the store's
-format, the rates and each schedule's next times. docs/guide/service.md
-describes each key."#;
+format, the rates and each schedule's next times.
+docs/guide/gateway-hub-config.md describes each key."#;
 
 /// Run a hub, which stores jobs durably and assigns them to workers
 #[derive(Debug, Clone, Args)]

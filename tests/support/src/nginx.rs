@@ -52,7 +52,10 @@ impl Drop for Nginx {
 
 fn config(listen: SocketAddr, upstream: SocketAddr) -> String {
     // Not included, since every test binary would be rebuilt when the page changes.
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/proxy.md");
+    let page = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/guide/reverse-proxy.md"
+    );
     let page = fs::read_to_string(page).unwrap();
     let mut blocks = page.split("```");
     let location = blocks
