@@ -115,7 +115,7 @@ fn every_command_is_here() {
 }
 
 #[test]
-fn line_2_what_cannot_be_read_ends_with_2() {
+fn a_usage_error_ends_with_2() {
     for (turn, command) in crate::help::commands().iter().enumerate() {
         fails(&[command, "--frobnicate"], turn, 2);
     }
@@ -135,17 +135,17 @@ fn line_2_what_cannot_be_read_ends_with_2() {
 }
 
 #[test]
-fn line_3_what_cannot_be_reached_ends_with_3() {
+fn an_unreachable_peer_ends_with_3() {
     each_dialling(&closed_port().to_string(), 3, "refused");
 }
 
 #[test]
-fn line_4_what_stays_silent_ends_with_5() {
+fn a_silent_peer_ends_with_5() {
     each_dialling_with("2s", &server(stay_silent).to_string(), 5, "no answer");
 }
 
 #[test]
-fn line_4_an_http_server_ends_with_7() {
+fn an_http_server_ends_with_7() {
     let http = server(|mut stream| {
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
         stay_silent(stream);
@@ -154,7 +154,7 @@ fn line_4_an_http_server_ends_with_7() {
 }
 
 #[test]
-fn line_5_a_refused_register_ends_with_4() {
+fn a_refused_register_ends_with_4() {
     let strict = server(|stream| FakePeer::new(stream, "strict").refuse("unauthorized"));
     each_dialling(&format!("strict@{strict}"), 4, "unauthorized");
 }
@@ -168,7 +168,7 @@ fn a_peer_that_hangs_up_ends_with_6() {
 }
 
 #[test]
-fn line_6_a_peer_that_says_no_ends_with_1() {
+fn a_failed_request_or_check_ends_with_1() {
     let served = Served::start();
     let no = server(|stream| {
         let mut peer = FakePeer::new(stream, "no");
@@ -199,7 +199,7 @@ fn line_6_a_peer_that_says_no_ends_with_1() {
 
 #[test]
 #[cfg_attr(windows, ignore = "needs signals")]
-fn line_8_ctrl_c_while_waiting_ends_with_130() {
+fn ctrl_c_while_connecting_ends_with_130() {
     for args in DIALLING {
         let (came, connected) = std::sync::mpsc::channel();
         let address = server(move |mut stream| {
@@ -222,7 +222,7 @@ fn line_8_ctrl_c_while_waiting_ends_with_130() {
 }
 
 #[test]
-fn line_9_a_peer_that_goes_away_in_the_middle_ends_with_6() {
+fn a_peer_that_unregisters_during_a_command_ends_with_6() {
     for args in [
         &["sub", "-t", "TARGET", "a:b"][..],
         &["call", "-t", "TARGET", "echo"],

@@ -345,7 +345,7 @@ fn busy_peer() -> NativePeer {
 
 #[test]
 #[cfg_attr(windows, ignore = "needs sh")]
-fn line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
+fn sub_unregisters_and_succeeds_when_its_reader_closes_the_pipe() {
     let peer = busy_peer();
     let mut changes = peer.node.watch_links();
     let target = peer.target();
@@ -390,7 +390,7 @@ fn emit(peer: &NativePeer, numbers: std::ops::Range<u64>) {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn line_5_a_reader_that_sleeps_costs_no_beat_and_no_memory_and_what_is_dropped_is_counted() {
+fn sub_with_a_stalled_reader_stays_online_in_bounded_memory_and_counts_missed_events() {
     let peer = NativePeer::start("busy", |builder| builder);
     let mut changes = peer.node.watch_links();
     let mut sub = command();
