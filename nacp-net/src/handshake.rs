@@ -139,8 +139,10 @@ async fn run(
 impl Listener for HandshakeListener {
     async fn accept(&mut self) -> Option<Channel> {
         loop {
-            if self.paused_until.is_none() && self.is_full() {
-                self.paused_until = self.patience.spend().map(|delay| Instant::now() + delay);
+            if self.paused_until.is_none() {
+                let (now, is_full) = (Instant::now(), self.is_full());
+                let delay = self.patience.poll_delay(now.into_std(), is_full);
+                self.paused_until = delay.map(|delay| now + delay);
             }
             let pause = self.paused_until;
             tokio::select! {

@@ -41,5 +41,5 @@ async fn silent_connections_delay_others_by_half_a_second_once() {
         agent.connect("server@here").await.unwrap();
         delays.push(began.elapsed().as_millis());
     }
-    assert_eq!(delays, [500, 2, 2]);
+    assert_eq!(delays, [500, 0, 0]);
 }

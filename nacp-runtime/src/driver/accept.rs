@@ -12,6 +12,7 @@ use nacp_proto::{Decl, Payload};
 use nacp_transport_tcp::deadline::timeout;
 
 use super::Driver;
+use crate::clock::now;
 use crate::connections::peer::Identity;
 use crate::policy::{Applicant, admission::Admission};
 
@@ -45,7 +46,7 @@ impl Driver {
     }
 
     fn defer_accept(&self) -> Option<Duration> {
-        self.lock().node().defer_accept()
+        self.lock().node().defer_accept(now())
     }
 
     /// Takes over a connection that was accepted elsewhere.

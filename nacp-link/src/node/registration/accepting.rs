@@ -11,9 +11,9 @@ use nacp_proto::{Body, Decoded, Payload, Response, Version};
 impl Node {
     /// Returns how long a listener should accept nothing and then ask again, because a new connection would close one that has yet
     /// to register. Optional. Each delay uses up some [`Patience`](nacp_proto::Patience).
-    pub fn defer_accept(&mut self) -> Option<Duration> {
+    pub fn defer_accept(&mut self, now: Instant) -> Option<Duration> {
         let is_full = self.admission.unregistered().len() >= self.config.max_unregistered_peers;
-        is_full.then(|| self.admission.patience.spend()).flatten()
+        self.admission.patience.poll_delay(now, is_full)
     }
 
     /// Tracks an unregistered connection. At the limit, evicts the oldest from the busiest source.
