@@ -1,4 +1,4 @@
-//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|[pipelined-]awaiting|many CALLS [split|running|threads]`.
+//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|forever|pipelined|[pipelined-]awaiting|many CALLS [split|running|threads]`.
 //!
 //! Both apps share one thread and the clock stands still, so that callgrind's slowness fires no timers and its count
 //! is repeatable. With `threads`, each app has two worker threads and the real clock, for timing the process instead.
@@ -22,7 +22,7 @@ fn main() -> Result<(), Error> {
     let args: Vec<_> = std::env::args().skip(1).collect();
     let [workload, calls, rest @ ..] = args.as_slice() else {
         return Err(
-            "usage: nacp-call-path lone|pipelined|[pipelined-]awaiting|many CALLS [split|running|threads]"
+            "usage: nacp-call-path lone|forever|pipelined|[pipelined-]awaiting|many CALLS [split|running|threads]"
                 .into(),
         );
     };
@@ -68,7 +68,7 @@ fn frozen_runtime() -> Result<(Runtime, mpsc::Sender<()>), Error> {
 
 async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), Error> {
     let (in_flight, awaits) = match workload {
-        "lone" => (1, false),
+        "lone" | "forever" => (1, false),
         "pipelined" => (64, false),
         "awaiting" => (1, true),
         "pipelined-awaiting" => (64, true),
@@ -93,6 +93,10 @@ async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), 
     for index in 0..if workload == "many" { in_flight } else { 1 } {
         let client = NApp::builder(format!("client{index}")).start().await?;
         let to = client.connect(server.listen_addrs()[0]).await?;
+        if workload == "forever" {
+            let target = format!("{to}@{}", server.listen_addrs()[0]);
+            client.connect(target).forever()?;
+        }
         clients.push((client, to));
     }
     let spawn = |(client, to)| tokio::spawn(call(client, to, calls / in_flight, awaits));
