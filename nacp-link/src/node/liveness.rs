@@ -68,7 +68,7 @@ impl Node {
                 return link.is_delayed(route, &mut self.out);
             }
             // A challenge must not wait for the transfer that a crash or a change of network has ended.
-            let window = if link.session().is_claimed() || link.liveness().is_challenging() {
+            let window = if link.session().is_claimed() || link.liveness().is_urgent() {
                 LATELY
             } else {
                 self.config.ack_timeout
@@ -135,6 +135,9 @@ impl Node {
         for key in connected.collect::<Vec<_>>() {
             self.challenge(key);
             self.beat_early(key);
+            if let Some(link) = self.links.get_mut(key) {
+                link.liveness_mut().hurry_challenge();
+            }
         }
     }
 

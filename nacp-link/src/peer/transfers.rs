@@ -21,6 +21,9 @@ pub const TRANSFER_PAUSE: Duration = Duration::from_millis(2500);
 /// A socket with an empty buffer takes a smaller message at once, so the ACK timeout covers that.
 pub(super) const LARGE: u64 = 16 << 10;
 
+/// How often the acceptances are counted while a large message waits.
+const SAMPLE: Duration = Duration::from_millis(1250);
+
 /// Behind so many unaccepted control messages, a receipt would come too late.
 const MAX_CONTROL_AHEAD: u64 = 256;
 
@@ -39,8 +42,17 @@ pub(super) struct Transfers {
     confirmed: Option<Instant>,
     /// When its watchers were.
     announced: Option<Instant>,
-    /// When the link is checked, if a large message of ours is still waiting for the transport.
-    blocked: Option<Instant>,
+    /// Set while a large message of ours may be waiting for the transport.
+    writing: Option<Writing>,
+}
+
+/// Acceptances are sampled rather than timed, which keeps the clock off their path.
+#[derive(Debug, Clone, Copy)]
+struct Writing {
+    next_sample: Instant,
+    accepted: u64,
+    /// When the count of accepted messages was last seen to change, or the link was last checked.
+    since: Instant,
 }
 
 /// The parent id of a receipt. An app that does not know receipts ignores the ACK of such an id.
@@ -106,21 +118,37 @@ impl Peer {
     #[cold]
     pub(super) fn watch_large(&mut self, out: &mut Out) {
         let transfers = self.transfers.get_or_insert_default();
-        transfers.blocked = transfers.blocked.or_else(|| out.after(TRANSFER_PAUSE));
-        out.timers.set(&mut self.alarm, transfers.blocked);
+        let writing = transfers.writing.get_or_insert_with(|| Writing {
+            next_sample: out.now() + SAMPLE,
+            accepted: self.accepted.bulk,
+            since: out.now(),
+        });
+        out.timers.set(&mut self.alarm, Some(writing.next_sample));
     }
 
-    /// Follows the peer's alarm. Returns `true` after each [`TRANSFER_PAUSE`] that ends with a large message unaccepted.
+    /// Follows the peer's alarm. Returns `true` after each [`TRANSFER_PAUSE`] in which a large message has waited and the transport
+    /// has accepted none.
     pub(crate) fn poll_blocked(&mut self, out: &mut Out) -> bool {
-        let Some(transfers) = &mut self.transfers else {
+        let (Some(transfers), now) = (&mut self.transfers, out.now()) else {
             return false;
         };
-        let is_due = transfers.blocked.take_if(|at| *at <= out.now()).is_some();
-        out.timers.set(&mut self.alarm, transfers.blocked);
-        let is_blocked = is_due && self.bulk.iter().any(|it| it.bytes >= LARGE);
-        if is_blocked {
-            self.watch_large(out);
+        let has_large = || self.bulk.iter().any(|it| it.bytes >= LARGE);
+        transfers
+            .writing
+            .take_if(|it| it.next_sample <= now && !has_large());
+        let Some(writing) = &mut transfers.writing else {
+            return false;
+        };
+        let mut is_blocked = false;
+        if writing.next_sample <= now {
+            let has_advanced = writing.accepted != self.accepted.bulk;
+            is_blocked = !has_advanced && !is_within(Some(writing.since), TRANSFER_PAUSE, now);
+            if has_advanced || is_blocked {
+                (writing.accepted, writing.since) = (self.accepted.bulk, now);
+            }
+            writing.next_sample = now + SAMPLE;
         }
+        out.timers.set(&mut self.alarm, Some(writing.next_sample));
         is_blocked
     }
 

@@ -1,7 +1,7 @@
 //! Activity, probes, and the receipts of slow transfers (specification, sections 4.7 and 4.8).
 
 use nacp_link::{Admittance, Config, LinkState, MessageReport};
-use nacp_proto::Lane;
+use nacp_proto::{Lane, MessageType};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, Serve, World, app, ms, quiet, secs};
 
 fn activity(world: &mut World, site: usize, of: &str) -> Option<u64> {
@@ -240,4 +240,22 @@ fn a_large_message_that_is_not_accepted_has_a_native_link_checked() {
             "{is_native} {bytes}"
         );
     }
+}
+
+#[test]
+fn a_transport_that_keeps_accepting_large_messages_causes_no_check() {
+    let mut world = World::with([Config::new(app("b"))]);
+    let hand = world.native(0, "a");
+    hand.ack_all(&mut world, true);
+    world.set_intake(hand.wire, ACCEPTOR, Intake::Stalled);
+    for _ in 0..12 {
+        world.signal(0, "a", &"x".repeat(16 << 10));
+    }
+    for _ in 0..12 {
+        world.advance(secs(2));
+        world.accept(hand.wire, ACCEPTOR, 1);
+        world.run();
+    }
+    let requests = world.node(0).totals().sent_of(Some(MessageType::Request));
+    assert_eq!((requests, world.changes(0, "a").len()), (0, 1));
 }

@@ -32,6 +32,8 @@ struct Pending {
     is_accepted: bool,
     is_acknowledged: bool,
     is_challenge: bool,
+    /// Whether it is a challenge after a change of network.
+    is_urgent: bool,
     /// For a check: the link's activity when its timeout began.
     activity: Option<u64>,
     /// For its ACK, or for the response to a challenge.
@@ -76,6 +78,7 @@ impl Liveness {
             is_accepted: timeout.is_some(),
             is_acknowledged: false,
             is_challenge: timeout.is_some(),
+            is_urgent: false,
             activity: None,
             deadline: timeout.and_then(|timeout| out.after(timeout)),
         }));
@@ -184,6 +187,17 @@ impl Liveness {
     pub(crate) fn is_challenging(&self) -> bool {
         let pending = self.heartbeat.pending.as_ref();
         pending.is_some_and(|pending| pending.is_challenge)
+    }
+
+    pub(crate) fn hurry_challenge(&mut self) {
+        if let Some(pending) = &mut self.heartbeat.pending {
+            pending.is_urgent = pending.is_challenge;
+        }
+    }
+
+    pub(crate) fn is_urgent(&self) -> bool {
+        let pending = self.heartbeat.pending.as_ref();
+        pending.is_some_and(|pending| pending.is_urgent)
     }
 
     /// Returns whether another heartbeat would give a better round-trip time.
