@@ -32,7 +32,7 @@ use crate::submission::{Placement, Submission};
 use crate::wire::Control;
 use crate::worker::{SharedSlots, Worker};
 use lazy::{Lazy, LazyCaller, lazy};
-use shutdown::Shutdown;
+use shutdown::{Delivery, Shutdown};
 use startup::Startup;
 
 /// A [`Node`] with jobs, dispatching and membership. It performs no I/O and reads no clock.
@@ -61,6 +61,7 @@ pub struct Endpoint {
     feed: Option<Box<Feed>>,
     config: Config,
     startup: Startup,
+    delivery: Option<Box<Delivery>>,
     shutdown: Option<Shutdown>,
     /// Whether a machine has had an input since they were last advanced. Ability calls leave it unset.
     is_dirty: bool,
@@ -92,6 +93,7 @@ impl Endpoint {
             announcer: Announcer::default(),
             config,
             startup: Startup::default(),
+            delivery: None,
             shutdown: None,
             is_dirty: false,
             has_stream_work: false,
@@ -390,11 +392,5 @@ impl Endpoint {
     pub fn wait_idle(&mut self, now: Instant, token: Token) {
         self.touch(now);
         self.worker.wait_idle(token);
-    }
-
-    /// As [`Node::wait_delivered`], and also waits for the results that are still behind a job's parts.
-    pub fn wait_delivered(&mut self, now: Instant, token: Token) {
-        self.touch(now);
-        self.worker.wait_delivered(token);
     }
 }

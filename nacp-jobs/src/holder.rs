@@ -35,8 +35,8 @@ pub(crate) use terms::Terms;
 #[derive(Debug, Default)]
 pub(crate) struct Holder {
     holds: Holds,
-    /// A call has the driver's token, and anything else an internal one.
-    entries: HashMap<Token, Entry>,
+    /// A call has the driver's token, and anything else an internal one. Boxed, because the map keeps its capacity.
+    entries: HashMap<Token, Box<Entry>>,
     /// The subscriptions, by the id that the driver knows and by that of the present link.
     streams: HashMap<StreamId, Token>,
     queues: Queues,
@@ -172,8 +172,8 @@ impl Holder {
         }
     }
 
-    pub(crate) fn set_error(&mut self, hold: HoldId, error: Arc<dyn HoldError>) {
-        self.holds.set_error(hold, error);
+    pub(crate) fn set_error(&mut self, io: &Io, hold: HoldId, error: Arc<dyn HoldError>) {
+        self.holds.set_error(&io.node, hold, error);
     }
 
     fn flush(
@@ -204,7 +204,7 @@ impl Holder {
         self.queues.arm_probe(io, app);
     }
 
-    fn remove(&mut self, io: &mut Io, token: Token) -> Option<Entry> {
+    fn remove(&mut self, io: &mut Io, token: Token) -> Option<Box<Entry>> {
         let mut entry = self.entries.remove(&token)?;
         entry.leave(io, &mut self.queues, token);
         if let Kind::Subscription(_) = entry.kind {

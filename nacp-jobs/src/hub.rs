@@ -318,6 +318,10 @@ impl HubInputs for Hub {
         self.ledger.is_closed() && self.ledger.store().is_busy()
     }
 
+    fn delays_drain(&self, io: &Io) -> bool {
+        self.callers.readers.delays_drain(io)
+    }
+
     fn list(&self, io: &Io, app: &AppId, jobs: &mut Vec<JobInfo>) {
         let own = queries::list(io, &self.ledger, &self.placement, &self.callers, app);
         jobs.extend(own);

@@ -104,6 +104,10 @@ impl Worker {
         !self.jobs.is_empty() || !self.outcomes.is_empty()
     }
 
+    pub(crate) fn delays_drain(&self, io: &Io) -> bool {
+        self.readers.delays_drain(io)
+    }
+
     pub(crate) fn store_error(&self) -> Option<&str> {
         if self.lifecycle.is_abandoned() {
             return Some("a write failed during shutdown");
@@ -149,8 +153,6 @@ impl Worker {
             self.runs
                 .handle_receipt(io, receipt, &mut self.jobs, &mut self.readers);
         }
-        self.lifecycle
-            .check_delivery(io, |io| self.readers.delays_drain(io));
         self.flush(io);
     }
 

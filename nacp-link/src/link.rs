@@ -141,7 +141,7 @@ impl Link {
     fn each_deadline(&self, mut visit: impl FnMut(Option<Instant>, Due)) {
         let Context { state, session, .. } = &self.cx;
         match *state {
-            State::Connecting { grace } | State::Offline { grace } => {
+            State::Connecting { grace } | State::Offline { grace, .. } => {
                 cold_path();
                 visit(grace, Due::Grace)
             }

@@ -1,5 +1,7 @@
 //! To its callers, a hub is a worker with a store.
 
+use std::time::Duration;
+
 use nacp::{AttemptEnd, Interrupted, JobStage, Payload, Signal};
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, send, submit, waits, within};
@@ -12,6 +14,7 @@ in_each_topology! {
     the_least_loaded_worker_is_chosen,
     headers_progress_and_input_pass_through,
     parts_wait_for_the_reader_and_keep_their_numbers_across_attempts,
+    a_drain_waits_for_a_result_behind_the_parts_of_a_caller_that_is_briefly_offline,
     a_pause_reaches_the_worker_and_survives_a_restart,
     a_paused_job_gets_no_new_attempt,
     an_abort_is_final_for_queued_and_running_jobs,
@@ -187,6 +190,26 @@ async fn parts_wait_for_the_reader_and_keep_their_numbers_across_attempts(
         within(1, reader).await?,
         [(0, false), (1, false), (1, true), (2, false)]
     );
+    Ok(())
+}
+
+async fn a_drain_waits_for_a_result_behind_the_parts_of_a_caller_that_is_briefly_offline(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let (_caller, absent, attempt) = cluster.running().await;
+    let second = cluster.caller("second").await;
+    let present = tokio::spawn(result(submit(&second, "k").await));
+    cluster.network.isolate("caller");
+    pass(1).await;
+    within(1, attempt.part(&0)).await?;
+    attempt.succeed("done");
+    assert_eq!(within(1, present).await??, "done");
+    let hub = cluster.app("hub");
+    let mut draining = Box::pin(hub.drain(Duration::from_secs(60)));
+    waits(5, &mut draining).await;
+    cluster.network.heal("caller");
+    let (outcome, ()) = tokio::join!(within(5, result(absent)), within(5, draining));
+    assert_eq!(outcome?, "done");
     Ok(())
 }
 

@@ -4,8 +4,10 @@ mod fixture;
 mod limits;
 mod moving;
 
+use std::time::Duration;
+
 use nacp::jobs::JobState;
-use nacp::{NApp, Reconnect, RequestError, Undelivered};
+use nacp::{Builder, NApp, Reconnect, RequestError, Undelivered};
 use tokio::time::{Instant, sleep};
 
 use fixture::{PATHS, Path, Site, WorkClient, drain, results, secs, spawn};
@@ -175,7 +177,8 @@ async fn a_drain_delivers_its_result_across_a_short_outage_and_gives_up_after_a_
 async fn a_drain_also_waits_for_a_result_behind_the_parts_of_a_keyed_job() {
     for (returns, seconds) in [(true, 5), (false, 15)] {
         let site = Site::new(Path::Named).await;
-        let server = site.serve().await;
+        let unlimited = |server: Builder| server.reconnect_grace(Duration::MAX);
+        let server = site.serve_with(unlimited).await;
         let other = NApp::builder("other").transport(site.network.clone());
         let other = other.reconnect(Reconnect::OFF).start().await.unwrap();
         other.connect("server@here").await.unwrap();

@@ -111,6 +111,7 @@ impl Endpoint {
             holder.advance(&mut self.io, self.caller.inputs());
         }
         self.with_caller(|it, io| it.advance(io));
+        self.advance_delivery();
         self.advance_shutdown();
         self.is_dirty =
             self.caller.existing().is_some_and(|it| it.has_notes()) || self.io.has_local_events();
@@ -125,7 +126,7 @@ impl Endpoint {
             Timer::StoreLinger => self.worker.flush(io),
             Timer::StoreRetry => self.worker.handle_store_retry(),
             Timer::Positions(handler) => self.worker.handle_positions_due(handler),
-            // The worker advances after any timer.
+            // Both advance after any timer.
             Timer::Vacancies | Timer::Delivery => {}
             Timer::Readers(app) => self.handle_room(&app),
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),

@@ -1,11 +1,12 @@
-//! The start of a graceful shutdown (specification, 12.2).
+//! The end of a drain, and the start of a graceful shutdown (specification, 12.2 and 12.4).
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use nacp_link::Token;
 
 use super::Endpoint;
-use crate::io::{Alarm, Timer};
+use crate::io::{Alarm, DRAIN_CHECK, Timer};
 
 /// How long the unregister waits for workers to confirm released jobs. Its response would overtake their refusals.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -18,7 +19,39 @@ pub(super) struct Shutdown {
     alarm: Alarm,
 }
 
+/// A wait for delivery that the node has not been told of yet.
+#[derive(Debug, Default)]
+pub(super) struct Delivery {
+    tokens: Vec<Token>,
+    alarm: Alarm,
+}
+
 impl Endpoint {
+    /// As [`Node::wait_delivered`](nacp_link::Node::wait_delivered), and also waits for the results that are still behind a job's parts.
+    pub fn wait_delivered(&mut self, now: Instant, token: Token) {
+        self.touch(now);
+        self.delivery.get_or_insert_default().tokens.push(token);
+    }
+
+    /// Leaves the wait to the node once that has every response.
+    pub(super) fn advance_delivery(&mut self) {
+        let Some(mut delivery) = self.delivery.take() else {
+            return;
+        };
+        let io = &mut self.io;
+        let is_delayed = !self.has_terminated
+            && (LazyLock::get(&self.worker).is_some_and(|it| it.delays_drain(io))
+                || self.hub.as_ref().is_some_and(|it| it.delays_drain(io)));
+        let next = is_delayed.then(|| io.after(DRAIN_CHECK));
+        io.set(&mut delivery.alarm, Timer::Delivery, next);
+        if is_delayed {
+            return self.delivery = Some(delivery);
+        }
+        for token in delivery.tokens {
+            io.node.wait_delivered(io.now, token);
+        }
+    }
+
     /// Starts and submits no more jobs, and shuts the node down gracefully, as [`Node::terminate`](nacp_link::Node::terminate)
     /// does. It first waits up to 2 s for workers to accept or refuse the keyed jobs that have been [released](Self::release).
     pub fn terminate(&mut self, now: Instant, token: Option<Token>) {

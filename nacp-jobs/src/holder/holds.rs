@@ -47,8 +47,11 @@ impl Holds {
         }
     }
 
-    pub(super) fn set_error(&mut self, id: HoldId, error: Arc<dyn HoldError>) {
-        if let Some(hold) = self.get_mut(id) {
+    /// Ignores the error if the peer has since come online on another connection.
+    pub(super) fn set_error(&mut self, node: &Node, id: HoldId, error: Arc<dyn HoldError>) {
+        if let Some(hold) = self.get_mut(id)
+            && hold.app.as_ref().is_none_or(|app| node.here(app).is_none())
+        {
             hold.error = Some(error);
         }
     }

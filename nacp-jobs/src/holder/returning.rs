@@ -59,7 +59,7 @@ impl Holder {
             kind: Kind::Subscription(subscription),
             terms,
             ..
-        }) = self.entries.get_mut(&token)
+        }) = self.entries.get_mut(&token).map(Box::as_mut)
         else {
             return false;
         };

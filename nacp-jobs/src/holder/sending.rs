@@ -118,6 +118,6 @@ impl Holder {
         if is_held {
             entry.enter(io, &mut self.queues, token, None);
         }
-        self.entries.insert(token, entry);
+        self.entries.insert(token, Box::new(entry));
     }
 }

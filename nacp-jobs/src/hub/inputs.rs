@@ -25,6 +25,9 @@ pub(crate) trait HubInputs: Send + Sync {
     /// Returns whether a shutdown must wait for the store.
     fn is_finishing(&self) -> bool;
 
+    /// Returns whether a drain must wait for a result that is still behind parts.
+    fn delays_drain(&self, io: &Io) -> bool;
+
     /// Adds its jobs to a response to `NApp.jobs`, oldest first.
     fn list(&self, io: &Io, app: &AppId, jobs: &mut Vec<JobInfo>);
 

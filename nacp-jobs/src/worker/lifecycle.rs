@@ -3,14 +3,12 @@
 use nacp_link::{Answer, Token};
 
 use crate::failure::Failure;
-use crate::io::{Alarm, DRAIN_CHECK, Io, Timer};
+use crate::io::Io;
 
 #[derive(Debug, Default)]
 pub(super) struct Lifecycle {
     phase: Phase,
     idle_waiters: Vec<Token>,
-    delivery_waiters: Vec<Token>,
-    delivery_alarm: Alarm,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -73,24 +71,6 @@ impl Lifecycle {
     pub(super) fn handle_idle(&mut self, io: &mut Io) {
         for token in self.idle_waiters.drain(..) {
             io.settle(token, Ok(()));
-        }
-    }
-
-    pub(super) fn wait_delivered(&mut self, token: Token) {
-        self.delivery_waiters.push(token);
-    }
-
-    /// Leaves the wait to the node once that has every response (specification, 12.4).
-    pub(super) fn check_delivery(&mut self, io: &mut Io, is_delayed: impl FnOnce(&Io) -> bool) {
-        if self.delivery_waiters.is_empty() {
-            return;
-        }
-        let next = (!self.has_terminated() && is_delayed(io)).then(|| io.after(DRAIN_CHECK));
-        io.set(&mut self.delivery_alarm, Timer::Delivery, next);
-        if next.is_none() {
-            for token in self.delivery_waiters.drain(..) {
-                io.node.wait_delivered(io.now, token);
-            }
         }
     }
 }

@@ -107,11 +107,11 @@ impl Link {
         }
     }
 
-    /// Returns when an offline link lost its route. `None` also if the grace period has no end.
-    pub(crate) fn offline_since(&self) -> Option<Instant> {
-        let State::Offline { grace } = self.cx.state else {
+    /// Returns when an offline link lost its route.
+    pub(crate) const fn offline_since(&self) -> Option<Instant> {
+        let State::Offline { since, .. } = self.cx.state else {
             return None;
         };
-        grace?.checked_sub(self.cx.config.reconnect_grace)
+        Some(since)
     }
 }

@@ -39,8 +39,8 @@ impl Link {
         self.rewind(is_closed.then_some(Evidence::Disconnect), out);
         self.liveness.stop();
         self.cx.session.introduction_mut().restart(out.now());
-        let grace = out.after(self.cx.config.reconnect_grace);
-        self.transition(Trigger::Lose { grace }, cause, None, out);
+        let (since, grace) = (out.now(), out.after(self.cx.config.reconnect_grace));
+        self.transition(Trigger::Lose { since, grace }, cause, None, out);
         self.enforce_caps(out);
         out.touch(self.cx.key);
         true

@@ -26,7 +26,10 @@ pub(crate) enum State {
         deadline: Option<Instant>,
     },
     /// Messages wait in the backlog until the grace period ends.
-    Offline { grace: Option<Instant> },
+    Offline {
+        since: Instant,
+        grace: Option<Instant>,
+    },
     /// Offline, and never yet online: our gateways are being asked for the app.
     Connecting { grace: Option<Instant> },
     /// The app is forgotten, and every waiter is settled.
@@ -48,7 +51,10 @@ pub(super) enum Trigger {
     /// A register or an introduction has succeeded.
     Bind { route: Route },
     /// The connection has ended, or an ACK or a heartbeat has timed out.
-    Lose { grace: Option<Instant> },
+    Lose {
+        since: Instant,
+        grace: Option<Instant>,
+    },
     /// We unregister.
     Leave { deadline: Option<Instant> },
     /// The grace period has ended, either side has unregistered, or the node gives the app up.
@@ -67,7 +73,9 @@ impl State {
             (Leaving { deadline, .. }, Bind { route }) | (Online { route }, Leave { deadline }) => {
                 Some(Leaving { route, deadline })
             }
-            (Online { .. } | Leaving { .. }, Lose { grace }) => Some(Offline { grace }),
+            (Online { .. } | Leaving { .. }, Lose { since, grace }) => {
+                Some(Offline { since, grace })
+            }
             (Connecting { .. } | Offline { .. }, Lose { .. } | Leave { .. })
             | (Leaving { .. }, Leave { .. })
             | (Dropped, _) => None,
@@ -155,7 +163,8 @@ Dropped     -                 -                 -                 -";
 
     #[test]
     fn every_state_and_trigger_is_in_the_table() {
-        let (grace, deadline) = (None, None);
+        #[expect(clippy::disallowed_methods, reason = "std offers no other epoch")]
+        let (since, grace, deadline) = (Instant::now(), None, None);
         let route = Route {
             peer: PeerId::default(),
             gateway: None,
@@ -163,7 +172,7 @@ Dropped     -                 -                 -                 -";
         };
         let triggers = [
             Trigger::Bind { route },
-            Trigger::Lose { grace },
+            Trigger::Lose { since, grace },
             Trigger::Leave { deadline },
             Trigger::Drop,
         ];
@@ -171,7 +180,7 @@ Dropped     -                 -                 -                 -";
             State::Connecting { grace },
             State::Online { route },
             State::Leaving { route, deadline },
-            State::Offline { grace },
+            State::Offline { since, grace },
             State::Dropped,
         ];
         let row =

@@ -69,10 +69,6 @@ impl Worker {
         self.lifecycle.wait_idle(token);
     }
 
-    pub(crate) fn wait_delivered(&mut self, token: Token) {
-        self.lifecycle.wait_delivered(token);
-    }
-
     pub(crate) fn notify_idle(&mut self, io: &mut Io) {
         if self.lifecycle.has_idle_waiters() && self.is_idle() {
             self.lifecycle.handle_idle(io);
