@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 const STEP: Duration = Duration::from_millis(2);
 
 /// The most that can be saved up, and so the longest that silent connections can delay another.
-const MAX_CREDIT: Duration = Duration::from_millis(500);
+const MAX_CREDIT: Duration = Duration::from_secs(1);
 
 /// How long a listener that has waited in vain evicts at once. Otherwise silent connections would use up each success's wait.
-const REST: Duration = Duration::from_secs(5);
+const REST: Duration = Duration::from_secs(10);
 
 /// How long a listener without a free place waits for one, before it evicts a connection (specification, 6.3.2).
 ///
@@ -60,18 +60,18 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_waits_while_successes_pay_for_it_and_at_most_half_a_second_longer() {
+    fn a_listener_waits_while_successes_pay_for_it_and_at_most_a_second_longer() {
         let waited = [2, 4, 16].map(|millis| wait(&mut Patience::default(), &mut epoch(), millis));
-        assert_eq!(waited, [10_000, 996, 576]);
+        assert_eq!(waited, [20_000, 1996, 1152]);
     }
 
     #[test]
-    fn after_waiting_in_vain_it_evicts_at_once_for_five_seconds() {
+    fn after_waiting_in_vain_it_evicts_at_once_for_ten_seconds() {
         let (mut patience, mut now) = (Patience::default(), epoch());
-        let waited = [0, 4999, 1].map(|pause| {
+        let waited = [0, 9999, 1].map(|pause| {
             now += Duration::from_millis(pause);
             wait(&mut patience, &mut now, 16)
         });
-        assert_eq!(waited, [576, 0, 576]);
+        assert_eq!(waited, [1152, 0, 1152]);
     }
 }

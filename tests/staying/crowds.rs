@@ -22,17 +22,17 @@ async fn a_crowd_on_a_slow_line_waits_for_places_instead_of_evicting_itself() {
     let _server = serve(&wire).await;
     let (address, line) = wire.line_to("here");
     line.slow(2000);
-    // The server's first 500 ms would not suffice for these.
-    for _ in 0..1200 {
+    // The server's first second would not suffice for these.
+    for _ in 0..2400 {
         agents.push(start(&wire, "agent/*").await);
     }
     let connect = |agent: &NApp| agent.connect(format!("server@{address}")).into_future();
     let outcomes = join_all(agents.iter().map(connect)).await;
-    assert_eq!(outcomes.iter().flatten().count(), 1200);
+    assert_eq!(outcomes.iter().flatten().count(), 2400);
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_connections_delay_others_by_half_a_second_once() {
+async fn silent_connections_delay_others_by_a_second_once() {
     let wire = Wire::default();
     let (_server, mut silent, mut delays) = (serve(&wire).await, Vec::new(), Vec::new());
     for _ in 0..3 {
@@ -41,5 +41,5 @@ async fn silent_connections_delay_others_by_half_a_second_once() {
         agent.connect("server@here").await.unwrap();
         delays.push(began.elapsed().as_millis());
     }
-    assert_eq!(delays, [500, 0, 0]);
+    assert_eq!(delays, [1000, 0, 0]);
 }
