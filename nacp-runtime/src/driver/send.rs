@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::poll_immediate;
+use futures_util::future::{Either, pending, select};
 use nacp_jobs::Endpoint;
 use nacp_link::{LinkState, Refused, Request, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
@@ -135,20 +135,31 @@ impl Driver {
         mut send: impl FnMut(&mut State, Instant, Option<Duration>) -> Result<T, Refused>,
     ) -> Result<T, Undelivered> {
         let deadline = limit.and_then(|limit| since.checked_add(limit));
-        let mut sending = pin!(self.send(to, |state, now| {
+        let sending = pin!(self.send(to, |state, now| {
             let limit = deadline.map(|at| at.saturating_duration_since(now));
             send(state, now, limit).map_err(|refused| state.unless_redialling(refused, to, since))
         }));
-        if let Some(sent) = poll_immediate(sending.as_mut()).await {
-            return sent;
+        let expired = pin!(self.expired(to, since, deadline, has_key));
+        match select(sending, expired).await {
+            Either::Left((sent, _)) => sent,
+            Either::Right((reason, _)) => Err(reason),
         }
+    }
+
+    /// Completes when a send has waited too long for room.
+    async fn expired(
+        &self,
+        to: &AppId,
+        since: Instant,
+        deadline: Option<Instant>,
+        has_key: bool,
+    ) -> Undelivered {
         loop {
-            let until =
-                (self.lock().endpoint).check_waiting(now(), since, to, deadline, has_key)?;
-            let timer = sleep_until(until);
-            if let Some(sent) = self.scheduler.until(timer, sending.as_mut()).await {
-                return sent;
-            }
+            let checked = (self.lock().endpoint).check_waiting(now(), since, to, deadline, has_key);
+            match checked {
+                Ok(at) => self.scheduler.until(sleep_until(at), pending::<()>()).await,
+                Err(reason) => return reason,
+            };
         }
     }
 
