@@ -389,6 +389,20 @@ for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 26], [800, 0]]) {
   });
 }
 
+for (const [dated, state] of [[4, "offline"], [5, "online"]]) {
+  test(`9.2.13: with \`since\` 5, a link whose request has only an ACK dated ${dated} is ${state} after its timeout`, async (t) => {
+    const { wire, reach, advance } = await setUp(t);
+    const link = await reach(native("1", { since: 5 }));
+    await advance(1);
+    for (const heartbeat of requestsTo(wire, "NApp.heartbeat")) wire.answer(heartbeat);
+    watch(link.request("work"));
+    await settled();
+    wire.say("ack", { t: dated, meta: { parentId: requestsTo(wire, "work")[0].id } });
+    await advance(10_001);
+    assert.equal(link.state, state);
+  });
+}
+
 const LISTED = native("1", { since: 1, open: ["1"], until: 3 });
 for (const [rule, responses, expected] of [
   ["an unlisted request before `until` is ignored", [LISTED], [1, 3]],

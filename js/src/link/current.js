@@ -44,6 +44,11 @@ export class CurrentRequests {
     if (listed && listed.open.length <= MAX_OPEN && listed.until > this.#until) [this.#open, this.#until] = [listed.open, listed.until];
   }
 
+  /** @param {{ t?: unknown }} message */
+  precedes({ t }) {
+    return typeof t === "number" && t < this.#since;
+  }
+
   /** @param {{ id: string, t?: unknown }} request */
   isLate({ id, t }) {
     return typeof t === "number" && (t < this.#since || (t < this.#until && !this.#open.includes(id)));

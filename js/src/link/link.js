@@ -551,7 +551,11 @@ export class Link extends Queries {
   receive(message) {
     const { type, id, payload, size } = message;
     this.#sender.outbox.handleMessage();
-    if (type === "ack") return this.#acknowledged(message.meta ?? {});
+    if (type === "ack") {
+      // A predecessor's ACK would settle a replay that may have been lost. A receipt has the gateway's `t`.
+      if (this.via && this.#currentRequests?.precedes(message) && message.meta?.parentId !== RECEIPT) return;
+      return this.#acknowledged(message.meta ?? {});
+    }
     if (type !== "notify") {
       this.#sender.acknowledge(id);
       if (!this.#received.insert(id)) return;

@@ -18,7 +18,7 @@ use oracle::Counts;
 use world::World;
 
 /// Later seeds that have found a bug, or reach a rare exemption.
-const RARE_SEEDS: [u64; 2] = [683, 687];
+const RARE_SEEDS: [u64; 3] = [683, 687, 2180];
 
 #[test]
 fn every_seed_keeps_its_requests_across_restarts() {

@@ -1,11 +1,12 @@
 //! Tells an app's current requests from late copies of those that have ended, and may have moved (specification, 9.2.13).
 
-use nacp_proto::{Decoded, EnvelopeRef, MessageId, MessageType, Payload};
+use nacp_proto::{Body, Decoded, EnvelopeRef, MessageId, MessageType, Payload};
 use serde::{Deserialize, Serialize};
 
 use crate::farewell::ENVELOPE;
 use crate::legacy_wire::extend;
 use crate::out;
+use crate::peer::RECEIPT;
 use crate::record::Record;
 
 /// The app keeps the list for the whole session.
@@ -84,6 +85,10 @@ impl CurrentRequests {
 
     pub(crate) fn is_late(&self, decoded: &Decoded) -> bool {
         let EnvelopeRef { id, time, .. } = decoded.envelope();
+        if let Some(Body::Ack { parent_id, .. }) = decoded.body() {
+            // A predecessor's ACK would settle a replay that may have been lost. A receipt has the gateway's `t`.
+            return time.is_some_and(|time| time < self.since) && *parent_id != RECEIPT;
+        }
         let is_unlisted = |time| {
             self.listed
                 .as_ref()
