@@ -155,6 +155,16 @@ macro_rules! handlers_of {
             pub fn skip_abandoned(self) -> Self {
                 self.with(Handlers::set_skips_abandoned)
             }
+
+            /// As [`skip_abandoned`](Self::skip_abandoned), and also drops the handler at its current `await` when its caller drops
+            /// the request, aborts it, passes its deadline or is gone. It is the option `cancel` of a service.
+            ///
+            /// A disconnect cancels nothing. Neither a job with a key nor a handler that has already responded is cancelled. Spawn a
+            /// task for steps that must not be separated.
+            #[doc(alias = "cancel")]
+            pub fn cancel_abandoned(self) -> Self {
+                self.with(Handlers::set_cancels_abandoned)
+            }
         }
     };
 }
@@ -255,6 +265,13 @@ impl Handlers {
         match self.registrations.last_mut() {
             Some(handler) => handler.skips_abandoned = true,
             None => tracing::warn!("`skip_abandoned` is ignored: register a handler first"),
+        }
+    }
+
+    pub(crate) fn set_cancels_abandoned(&mut self) {
+        match self.registrations.last_mut() {
+            Some(handler) => handler.cancels_abandoned = true,
+            None => tracing::warn!("`cancel_abandoned` is ignored: register a handler first"),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Code that runs around handlers, for authorization, logging and limits.
 //!
 //! Pass an async function to [`Handlers::wrap`](crate::Handlers::wrap) or [`Builder::wrap`](crate::Builder::wrap). With the feature
-//! `tower`, `from_layer` makes such a function of a `Layer`.
+//! `tower`, `from_call_layer` and `from_layer` make such a function of a `Layer`.
 //!
 //! ```
 //! use nacp::middleware::Incoming;
@@ -32,7 +32,7 @@
 #[cfg(feature = "tower")]
 mod tower;
 
-pub use nacp_runtime::Incoming;
+pub use nacp_runtime::{HandlerKind, Incoming};
 
 #[cfg(feature = "tower")]
-pub use self::tower::{Proceed, from_layer};
+pub use self::tower::{Proceed, from_call_layer, from_layer};

@@ -10,13 +10,17 @@
 //! | a [`Sender`](crate::stream::Sender), or both | [`Download`], a stream |
 //! | a [`JobContext`](crate::JobContext) or a [`TypedContext`](crate::jobs::TypedContext), and no stream | [`JobCall`] |
 //!
+//! For a method that returns a `watch::Receiver` of tokio, the client's method returns a [`Watch`].
+//!
 //! Each has the options of a [request by name](crate::NApp::request), such as `timeout`, `header` and `within`,
 //! and fails with a [`CallError`](crate::CallError).
 
 mod client;
 mod job;
+#[doc(hidden)]
+pub mod source_error;
 
-pub use nacp_runtime::{Download, MethodCall, ServiceError, Source, Untyped, Upload};
+pub use nacp_runtime::{Download, MethodCall, ServiceError, Source, Untyped, Upload, Watch};
 // Generated code uses these, so that its crate need not depend on them.
 #[doc(hidden)]
 pub use serde;
@@ -24,7 +28,7 @@ pub use serde;
 #[doc(hidden)]
 pub use tower_service;
 
-pub use client::Client;
+pub use client::{Client, HeaderFuture};
 pub use job::{JobCall, StartedJob};
 
 /// Names the parts of a `Result`, so that a method may return an alias of it.

@@ -34,6 +34,7 @@
 //! ```
 
 mod handler;
+mod watched;
 
 use std::sync::Arc;
 
@@ -42,6 +43,7 @@ use nacp_runtime::Call;
 use crate::{AnyRequest, Job, JobRequest, RequestError};
 pub use nacp_jobs::Streaming;
 pub use nacp_runtime::{ByteWriter, Receiver, Sender, StreamError};
+pub use watched::{Watched, watched};
 
 impl JobRequest {
     /// Starts the job with an input [stream](crate::stream) of `I` and an output stream of `O`, and returns them with the job.

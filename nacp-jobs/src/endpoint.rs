@@ -67,6 +67,7 @@ pub struct Endpoint {
     is_dirty: bool,
     /// The same for the streams, whose segments leave the other machines alone.
     has_stream_work: bool,
+    reports_starts: bool,
     has_terminated: bool,
     /// The token that is about to settle for a message that was never transmitted.
     unsent: Option<Token>,
@@ -97,6 +98,7 @@ impl Endpoint {
             shutdown: None,
             is_dirty: false,
             has_stream_work: false,
+            reports_starts: false,
             has_terminated: false,
             unsent: None,
             unstarted: None,
@@ -222,6 +224,11 @@ impl Endpoint {
         self.touch(now);
         self.worker
             .add_handler(&mut self.io, name, limit, Some(slots))
+    }
+
+    /// Has a handler's jobs without a key aborted when their caller releases them. Call it directly after adding the handler.
+    pub fn set_cancellable(&mut self, handler: HandlerId) {
+        self.worker.set_cancellable(handler);
     }
 
     /// Accepts no more jobs of this name. Those already accepted keep their handler.
@@ -375,7 +382,7 @@ impl Endpoint {
         self.directory.revisit();
     }
 
-    /// Starts no more jobs, and refuses the queued ones that are not stored. Running jobs continue.
+    /// Starts no more jobs, and refuses the queued ones that are not stored. Running jobs continue, but watches end.
     pub fn stop_accepting(&mut self, now: Instant) {
         self.touch(now);
         self.worker.stop_accepting(&mut self.io);

@@ -26,6 +26,9 @@ pub struct Failure {
     /// Whether a refusal comes from an app that knows the request, where an earlier release would give the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_understood: bool,
+    /// Whether the work had begun when its worker became unavailable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_started: bool,
 }
 
 impl Failure {
@@ -49,6 +52,8 @@ impl Failure {
     pub const DEPENDENCY_FAILED: &str = "dependency-failed";
     /// The job's last attempt exceeded the hub's timeout.
     pub const TIMED_OUT: &str = "timed-out";
+    /// The handler was stopped at its caller's deadline.
+    pub const DEADLINE_EXCEEDED: &str = "deadline-exceeded";
 
     /// The peer is not a hub, or is one that cannot schedule jobs or handle batches. Or the request and its job disagree about streams.
     pub const UNSUPPORTED: &str = "unsupported";
@@ -57,6 +62,13 @@ impl Failure {
     /// [`BATCH_ABILITIES`](crate::wire::BATCH_ABILITIES), shows that the peer does not know the request.
     pub fn unsupported(why: Option<&str>, payload: &Payload) -> Option<Answer> {
         (is_ambiguous(why, payload) && !Self::read(payload).is_understood).then(unsupported)
+    }
+
+    /// Returns the response of a handler that is stopped at its caller's deadline.
+    pub fn deadline_exceeded() -> Answer {
+        Self::new("the caller's deadline has passed")
+            .of_kind(Self::DEADLINE_EXCEEDED)
+            .failed()
     }
 
     /// Creates a failure with a message.
@@ -192,6 +204,13 @@ pub(crate) fn no_streams() -> Answer {
 pub(crate) fn no_stream_memory() -> Answer {
     let error = "this app has no memory for another stream: close some or raise its memory_max";
     Failure::new(error).unavailable().rejected()
+}
+
+/// Without `has_started`, a caller could resend the request, whose stream id may still be on segments in transit.
+pub(crate) fn watch_drained() -> Answer {
+    let mut failure = Failure::new("the server is shutting down: open the watch again");
+    failure.has_started = true;
+    failure.unavailable().rejected()
 }
 
 pub(crate) fn recalled() -> Answer {

@@ -63,6 +63,8 @@ pub(crate) enum Purpose {
     Segment(AppId),
     /// An item of output for a caller without streams.
     StreamPart(RunId),
+    /// A response that a drain need not deliver, because the end of the link tells its caller as much.
+    OptionalResponse,
     /// A request whose response does not matter.
     Probe,
 }
@@ -95,6 +97,7 @@ pub(crate) enum Timer {
     StreamStop(StreamOwner),
     StreamMemory,
     StreamDrain(RunId),
+    StreamDeadline(RunId),
     StreamPause(AppId),
     /// A held request expires.
     Held(Token),
@@ -234,6 +237,12 @@ impl Io {
 
     pub(crate) fn purpose(&self, token: Token) -> Option<&Purpose> {
         self.purposes.get(&token)
+    }
+
+    pub(crate) fn wait_delivered(&mut self, token: Token) {
+        let is_optional = |it| matches!(self.purposes.get(&it), Some(Purpose::OptionalResponse));
+        self.node
+            .wait_delivered_except(self.now, token, &is_optional);
     }
 
     /// Stops waiting for a token.

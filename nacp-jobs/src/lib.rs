@@ -33,6 +33,7 @@ mod submission;
 #[cfg(test)]
 mod table;
 mod uptime;
+mod watcher;
 pub mod wire;
 mod worker;
 
@@ -56,4 +57,5 @@ pub use schedule::{HubSchedule, Recurrence, ScheduleError};
 pub use status::{Health, JobInfo, JobState};
 pub use stream::{Items, StreamFailure, Streaming, Written};
 pub use submission::{Placement, Submission};
+pub use watcher::Watcher;
 pub use worker::SharedSlots;

@@ -28,7 +28,7 @@ use nacp_link::Answer;
 use nacp_proto::{AppId, Payload};
 
 use crate::ids::{CallId, RunId, StreamOwner};
-use crate::io::Io;
+use crate::io::{Io, Timer};
 use crate::sorted::SortedSet;
 pub use api::{StreamFailure, Streaming, Written};
 use budget::MemoryMax;
@@ -49,6 +49,8 @@ pub(crate) enum Command {
     Pin(CallId),
     Fail(CallId, Answer),
     Release(CallId),
+    /// The deadline of its caller has passed.
+    Expire(RunId),
     PausePoint(RunId),
     SendPart(RunId, Payload),
     Respond(RunId, Answer),
@@ -171,8 +173,14 @@ impl Streams {
         };
         if let Some(command) = last {
             entry.wake_ends(io, owner, true, true);
+            if let (StreamOwner::Run(run), Some(serving)) = (owner, entry.serving()) {
+                io.set(&mut serving.deadline, Timer::StreamDeadline(run), None);
+            }
             self.commands.push_back(command);
             return self.remove(io, owner);
+        }
+        if entry.is_unread_watch() {
+            self.commands.push_back(Command::Abort(owner));
         }
         if entry.pair.has_segment() && !entry.has_turn {
             entry.has_turn = true;

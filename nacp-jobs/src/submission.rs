@@ -28,6 +28,8 @@ pub struct Submission {
     pub among: Option<AppId>,
     /// How a hub schedules the job. With any, a peer that is not a hub refuses it.
     pub options: Option<Box<JobOptions>>,
+    /// Whether [`poll_started`](crate::Endpoint::poll_started) waits for the handler itself, and not only for its slot.
+    pub awaits_start: bool,
     pub(crate) has_streams: bool,
 }
 
@@ -43,6 +45,7 @@ impl Submission {
             skips_repeats: false,
             among: None,
             options: None,
+            awaits_start: false,
             has_streams: false,
         }
     }

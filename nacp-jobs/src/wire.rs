@@ -121,6 +121,9 @@ pub(crate) struct Status {
     /// Whether the job waits for a slot, and would be given back on request.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) is_movable: bool,
+    /// Whether the caller should abort the job once nobody waits for it.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_cancellable: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -288,6 +291,9 @@ pub(crate) struct Opening {
     pub(crate) name: Text,
     pub(crate) id: u64,
     pub(crate) credit: u64,
+    /// Whether the caller wants to know when the handler itself has begun.
+    #[serde(default, rename = "awaitsStart", skip_serializing_if = "Not::not")]
+    pub(crate) awaits_start: bool,
 }
 
 impl Opening {

@@ -200,15 +200,6 @@ impl Worker {
             .handle_offline(io, &mut self.jobs, &mut self.readers);
     }
 
-    pub(crate) fn handle_status_settled(
-        &mut self,
-        io: &mut Io,
-        reader: ReaderId,
-        settlement: &Settlement,
-    ) {
-        self.readers.handle_status_settled(io, reader, settlement);
-    }
-
     pub(crate) fn handle_item_settled(
         &mut self,
         io: &mut Io,

@@ -53,7 +53,7 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
 }
 
 /// The underscores keep a user's constant or variant from turning a parameter into a pattern.
-fn helpers(service: &Service) -> [(&'static str, TokenStream); 5] {
+fn helpers(service: &Service) -> [(&'static str, TokenStream); 6] {
     let (nacp, visibility, name) = (&service.nacp, &service.item.vis, &service.item.ident);
     let text = quote!(impl ::core::convert::Into<::std::string::String>);
     let new = quote! {
@@ -90,12 +90,22 @@ fn helpers(service: &Service) -> [(&'static str, TokenStream); 5] {
             Self(self.0.with_header(_name, _value))
         }
     };
+    let with_headers_from = quote! {
+        /// Adds the headers that an async function returns to each request, such as a token that expires.
+        #visibility fn with_headers_from<F: #nacp::service::HeaderFuture>(
+            self,
+            _function: impl ::core::ops::Fn() -> F + ::core::marker::Send + ::core::marker::Sync + 'static,
+        ) -> Self {
+            Self(self.0.with_headers_from(_function))
+        }
+    };
     [
         ("new", new),
         ("any", any),
         ("local", local),
         ("with_timeout", with_timeout),
         ("with_header", with_header),
+        ("with_headers_from", with_headers_from),
     ]
 }
 
@@ -115,14 +125,16 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     let [values, input] =
         [Role::Value, Role::Input].map(|role| method.with_role(role).map(|it| &it.name));
     let (ok, error) = method.result_types(nacp);
-    let (send, returned) =
-        match [Role::Input, Role::Output, Role::JobContext].map(|role| method.data_of(role)) {
-            [Some(_), Some(item), _] => (quote!(duplex), quote!(Download<#item, #error>)),
-            [None, Some(item), _] => (quote!(download), quote!(Download<#item, #error>)),
-            [Some(_), None, _] => (quote!(upload), quote!(Upload<#ok, #error>)),
-            [None, None, Some(progress)] => (quote!(job), quote!(JobCall<#ok, #progress, #error>)),
-            [None, None, None] => (quote!(request), quote!(MethodCall<#ok, #error>)),
-        };
+    let (send, returned) = match [Role::Input, Role::Output, Role::JobContext]
+        .map(|role| method.data_of(role))
+    {
+        _ if let Some(value) = method.watched() => (quote!(watch), quote!(Watch<#value, #error>)),
+        [Some(_), Some(item), _] => (quote!(duplex), quote!(Download<#item, #error>)),
+        [None, Some(item), _] => (quote!(download), quote!(Download<#item, #error>)),
+        [Some(_), None, _] => (quote!(upload), quote!(Upload<#ok, #error>)),
+        [None, None, Some(progress)] => (quote!(job), quote!(JobCall<#ok, #progress, #error>)),
+        [None, None, None] => (quote!(request), quote!(MethodCall<#ok, #error>)),
+    };
     let arguments = service.arguments(method, Side::Client);
     quote! {
         #attributes #allowed

@@ -18,21 +18,23 @@ use crate::service::Service;
 /// Each method is an `async fn` that takes `&self` and owned values, and returns a `Result`. For a trait `Files`, it generates:
 ///
 /// - `Files::into_handlers(self)` and `Files::shared_handlers(self: Arc<Self>)`, for `Builder::handlers`.
-/// - `FilesClient`, with the trait's methods and `new`, `any`, `local`, `with_timeout` and `with_header`. A method of the trait takes
-///   precedence over these, which remain available through `FilesClient::from(nacp::service::Client)`.
+/// - `FilesClient`, with the trait's methods and `new`, `any`, `local`, `with_timeout`, `with_header` and `with_headers_from`. A method of
+///   the trait takes precedence over these, which remain available through `FilesClient::from(nacp::service::Client)`.
 ///
 /// The method `size` is `Files.size` on the wire, and its argument is a map by parameter name. The first paragraph of its
 /// documentation is its description. A request is not started if its caller has already given up.
 ///
 /// Contexts and streams are recognized by the names `AbilityContext`, `JobContext`, `TypedContext<P>`, `Sender<T>` and `Receiver<T>`,
-/// so an alias of one does not work.
+/// and a watch by the result `watch::Receiver<T>`, so an alias of one does not work.
 ///
 /// | Option | Effect |
 /// | --- | --- |
 /// | `#[nacp::service(prefix = "fs")]` | The names are `fs.size` and so on. With `""` there is no prefix. |
+/// | `#[nacp::service(cancel)]` | Drops a method at its current `await` when nobody waits for it, except in a job with a key. |
 /// | `#[nacp::service(schema)]` | Declares JSON Schemas of arguments and results. It needs the feature `schema`. |
 /// | `#[nacp::service(crate = path)]` | Says where `nacp` is, if it is renamed or re-exported. |
 /// | `#[nacp(name = "stat")]` on a method | Replaces the name after the prefix. |
+/// | `#[nacp(cancel)]` or `#[nacp(cancel = false)]` on a method | Overrides the service's option. |
 /// | `#[nacp(sequential)]` on a method | Runs each caller's requests one after another. |
 /// | `#[nacp(at_most = 2)]` on a job or a stream | Limits its concurrency. |
 /// | `#[serde(…)]`, `#[schemars(…)]` or a doc comment on a parameter | Applies to its field in the argument. |

@@ -6,13 +6,13 @@ use syn::ext::IdentExt as _;
 use syn::meta::ParseNestedMeta;
 use syn::spanned::Spanned as _;
 use syn::{
-    Error, Expr, FnArg, LitStr, Path, ReceiverKind, Result, ReturnType, Safety, Signature,
-    TraitItemFn, Type, parse_quote,
+    Error, Expr, FnArg, LitBool, LitStr, Path, ReceiverKind, Result, ReturnType, Safety, Signature,
+    Token, TraitItemFn, Type, parse_quote,
 };
 
 use crate::attributes::{allowed, extract};
 use crate::conditional::Conditional;
-use crate::parameter::{Parameter, Role, last_segment};
+use crate::parameter::{Parameter, Role, last_segment, ungrouped};
 
 pub(crate) struct Method {
     /// The declaration, without the attributes that the macro consumes.
@@ -21,6 +21,8 @@ pub(crate) struct Method {
     pub(crate) parameters: Vec<Parameter>,
     pub(crate) result: Type,
     pub(crate) is_sequential: bool,
+    /// Overrides the service's option.
+    pub(crate) cancels: Option<bool>,
     pub(crate) at_most: Option<Expr>,
 }
 
@@ -41,6 +43,7 @@ impl Method {
             item,
             result,
             is_sequential: false,
+            cancels: None,
             at_most: None,
         };
         for attribute in options {
@@ -58,10 +61,13 @@ impl Method {
             self.wire_name = option.value()?.parse::<LitStr>()?.value();
         } else if option.path.is_ident("sequential") {
             self.is_sequential = true;
+        } else if option.path.is_ident("cancel") {
+            self.cancels =
+                Some(!option.input.peek(Token![=]) || option.value()?.parse::<LitBool>()?.value);
         } else if option.path.is_ident("at_most") {
             self.at_most = Some(option.value()?.parse()?);
         } else {
-            return Err(option.error("expected `name`, `sequential` or `at_most`"));
+            return Err(option.error("expected `name`, `sequential`, `cancel` or `at_most`"));
         }
         Ok(())
     }
@@ -71,6 +77,12 @@ impl Method {
         let contexts = count(Role::AbilityContext) + count(Role::JobContext);
         let mistake = if contexts > 1 || count(Role::Input) > 1 || count(Role::Output) > 1 {
             "a method takes at most one context, one `Receiver` and one `Sender`"
+        } else if self.watched().is_some()
+            && count(Role::Input) + count(Role::Output) + count(Role::AbilityContext) > 0
+        {
+            "a method that returns a `watch::Receiver` takes only values and a `JobContext`"
+        } else if self.watched().is_some() && self.cancels == Some(false) {
+            "a method that returns a `watch::Receiver` is always cancelled when its client leaves"
         } else if self.is_job() && count(Role::AbilityContext) > 0 {
             "a method with a stream is a job: take a `JobContext` instead of the `AbilityContext`"
         } else if self.at_most.is_some() && !self.is_job() {
@@ -96,9 +108,24 @@ impl Method {
         Some(&self.with_role(role).next()?.data)
     }
 
+    /// Returns `T` if the method succeeds with a `watch::Receiver<T>`. A bare `Receiver<T>` may be the user's own data.
+    pub(crate) fn watched(&self) -> Option<&Type> {
+        let ok = *last_segment(&self.result)?.1.first()?;
+        let Type::Path(path) = ungrouped(ok) else {
+            return None;
+        };
+        let (module, (name, arguments)) =
+            (path.path.segments.iter().nth_back(1)?, last_segment(ok)?);
+        arguments
+            .first()
+            .copied()
+            .filter(|_| module.ident == "watch" && name == "Receiver")
+    }
+
     pub(crate) fn is_job(&self) -> bool {
         let mut roles = self.parameters.iter().map(|it| it.role);
-        roles.any(|role| matches!(role, Role::JobContext | Role::Input | Role::Output))
+        self.watched().is_some()
+            || roles.any(|role| matches!(role, Role::JobContext | Role::Input | Role::Output))
     }
 
     /// Returns the types of success and failure: as they are written if possible, since they appear in the client's documentation.

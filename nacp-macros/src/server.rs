@@ -63,6 +63,9 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
     );
     let mut handler =
         quote!((<::std::sync::Arc<Self> as ::core::clone::Clone>::clone(&self), #closure));
+    if method.watched().is_some() {
+        handler = quote!(#nacp::stream::watched(#handler));
+    }
     if service.has_schemas {
         handler = quote!(#nacp::serving::with_schema(#handler));
     }
@@ -72,6 +75,10 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
         quote!(ability)
     };
     let describe = summary(attributes).map(|text| quote!(.describe(#name, #text)));
+    let cancel = method
+        .cancels
+        .unwrap_or(service.cancels)
+        .then(|| quote!(.cancel_abandoned()));
     let sequential = method.is_sequential.then(|| quote!(.sequential()));
     let at_most = method.at_most.as_ref().map(|runs| quote!(.at_most(#runs)));
     let (conditions, allowed) = (select(attributes, &["cfg"]), method.allowed());
@@ -81,7 +88,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
         #conditions #allowed #allow
         let __handlers = {
             #arguments
-            __handlers.#register(#name, #handler).skip_abandoned() #describe #sequential #at_most
+            __handlers.#register(#name, #handler).skip_abandoned() #cancel #describe #sequential #at_most
         };
     }
 }
@@ -117,11 +124,21 @@ fn closure(service: &Service, method: &Method) -> TokenStream {
         impl __Unit for () {}
         <#ok as __Unit>::check();
     });
+    let restore = output.is_some().then(|| quote! {
+        .map_err(|__error| {
+            use #nacp::service::source_error::*;
+            restore(
+                __error,
+                Unbox::<<#error as #nacp::service::ServiceError>::Value>::unbox,
+                Unbox::<#nacp::CallError<<#error as #nacp::service::ServiceError>::Value>>::unbox,
+            )
+        })
+    });
     quote! {
         |__service: ::std::sync::Arc<Self>, __context: #nacp::#context, __arguments: __Arguments, #input #output| async move {
             #check
             let __result: ::core::result::Result<#ok, #error> = <Self as #service>::#name(&*__service, #(#values),*).await;
-            __result.map_err(<#error as #nacp::service::ServiceError>::into_handler_error)
+            __result #restore .map_err(<#error as #nacp::service::ServiceError>::into_handler_error)
         }
     }
 }

@@ -17,6 +17,7 @@ pub(crate) struct Service {
     pub(crate) methods: Vec<Method>,
     pub(crate) nacp: Path,
     pub(crate) has_schemas: bool,
+    pub(crate) cancels: bool,
     prefix: String,
 }
 
@@ -42,6 +43,7 @@ impl Service {
             methods: Vec::new(),
             nacp: parse_quote!(::nacp),
             has_schemas: false,
+            cancels: false,
         };
         syn::meta::parser(|option| service.set(&option)).parse2(options)?;
         for item in std::mem::take(&mut service.item.items) {
@@ -60,10 +62,12 @@ impl Service {
             self.prefix = option.value()?.parse::<LitStr>()?.value();
         } else if option.path.is_ident("schema") {
             self.has_schemas = true;
+        } else if option.path.is_ident("cancel") {
+            self.cancels = true;
         } else if option.path.is_ident("crate") {
             self.nacp = option.value()?.parse()?;
         } else {
-            return Err(option.error("expected `prefix`, `schema` or `crate`"));
+            return Err(option.error("expected `prefix`, `schema`, `cancel` or `crate`"));
         }
         Ok(())
     }

@@ -8,6 +8,7 @@
 
 mod accept;
 mod call;
+mod cancelling;
 mod client;
 mod connection;
 mod deferred;
@@ -64,14 +65,14 @@ use crate::pending::Pending;
 use crate::serving::{Serving, handlers::Handlers};
 pub use call::Call;
 pub use client::{
-    Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload,
+    Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload, Watch,
 };
 use deferred::Deferred;
 pub use fabric::{Arrivals, Fabric};
 pub use handler::Handler;
 pub use handlers::Registration;
 pub use invocation::Invocation;
-pub use middleware::{Incoming, Middleware};
+pub use middleware::{HandlerKind, Incoming, Middleware};
 pub use options::Options;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
@@ -159,6 +160,7 @@ impl Driver {
         mut options: Options,
     ) -> Arc<Self> {
         endpoint.node_mut().enable_fast_path();
+        endpoint.report_starts();
         if options.admission_policy.is_some() {
             endpoint.node_mut().enable_terms();
         }

@@ -40,10 +40,10 @@ pub use connect_error::{ConnectError, CredentialError};
 pub use dialler::attempt::Dial;
 pub use dialler::supplier::Supplier;
 pub use driver::{
-    Arrivals, ByteWriter, Call, Download, Driver, EventStream, Fabric, Handler, Incoming,
-    Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall, OutgoingJob,
+    Arrivals, ByteWriter, Call, Download, Driver, EventStream, Fabric, Handler, HandlerKind,
+    Incoming, Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall, OutgoingJob,
     QueuedRequest, Receiver, Registration, Route, Sender, Source, StreamReader, StreamWriter,
-    Upload,
+    Upload, Watch,
 };
 pub use error::checkpoint::CheckpointError;
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};

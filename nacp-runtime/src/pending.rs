@@ -6,6 +6,7 @@ pub(crate) mod streams;
 pub(crate) mod subscriptions;
 pub(crate) mod wait_queue;
 pub(crate) mod waiters;
+mod watches;
 
 /// Independent tables.
 #[derive(Default)]
@@ -15,6 +16,7 @@ pub(crate) struct Pending {
     pub(crate) calls: calls::Calls,
     pub(crate) streams: streams::StreamWakers,
     pub(crate) subscriptions: subscriptions::Subscriptions,
+    pub(crate) watched: watches::WatchedApps,
     /// The events received so far. It orders those of different subscriptions.
     pub(crate) arrivals: u64,
 }

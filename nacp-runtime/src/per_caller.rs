@@ -31,6 +31,10 @@ impl<T: Default> PerCaller<T> {
         Arc::clone(self.values.entry(caller.clone()).or_default())
     }
 
+    pub(crate) fn remove(&mut self, caller: &AppId) -> Option<Arc<T>> {
+        self.values.remove(caller)
+    }
+
     pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<T>> {
         self.values.values()
     }

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
@@ -28,6 +28,8 @@ pub(crate) struct Run {
     is_held: AtomicBool,
     is_slow: AtomicBool,
     wants_yield: AtomicBool,
+    has_passed_middleware: AtomicBool,
+    passes: AtomicU32,
     /// Most ability calls never need it.
     pub(crate) input: LazyLock<Box<Watched<Input>>>,
 }
@@ -50,6 +52,10 @@ thread_local! {
     /// The run whose handler this thread is polling. It is only compared.
     static POLLED: Cell<*const Run> = const { Cell::new(std::ptr::null()) };
 }
+
+/// Identifies one call of `proceed` in middleware. Cancelling it must not affect a retry of the same request.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Pass(u32);
 
 /// Where a handler's response goes.
 #[derive(Debug)]
@@ -91,9 +97,16 @@ pub(crate) struct MiddlewareState {
     pub(crate) policy_value: Option<PolicyValue>,
     /// Set once middleware has started a handler with streams. It is a failure until the handler returns.
     pub(crate) stream_outcome: Option<Answer>,
+    pub(crate) cancelled: Vec<Pass>,
 }
 
 impl Input {
+    pub(crate) fn is_cancelled(&self, pass: Pass) -> bool {
+        self.middleware
+            .as_ref()
+            .is_some_and(|it| it.cancelled.contains(&pass))
+    }
+
     pub(crate) fn middleware(&mut self) -> &mut MiddlewareState {
         self.middleware.get_or_insert_default()
     }
@@ -118,6 +131,8 @@ impl Run {
             has_responded: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
+            has_passed_middleware: AtomicBool::new(false),
+            passes: AtomicU32::new(0),
             wants_yield: AtomicBool::new(false),
             input: LazyLock::new(Box::default),
         };
@@ -142,6 +157,8 @@ impl Run {
             has_responded: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
+            has_passed_middleware: AtomicBool::new(false),
+            passes: AtomicU32::new(0),
             wants_yield: AtomicBool::new(false),
             input: LazyLock::new(Box::default),
         };
@@ -246,6 +263,25 @@ impl Run {
     #[inline]
     pub(crate) fn is_held(&self) -> bool {
         self.is_held.load(Ordering::Acquire)
+    }
+
+    /// Lets the next request of a sequential handler start.
+    pub(crate) fn set_delivering(&self) {
+        if !std::mem::replace(&mut self.input.lock().is_delivering, true) {
+            self.input.wake();
+        }
+    }
+
+    pub(crate) fn next_pass(&self) -> Pass {
+        Pass(self.passes.fetch_add(1, Ordering::Relaxed).wrapping_add(1))
+    }
+
+    pub(crate) fn has_passed_middleware(&self) -> bool {
+        self.has_passed_middleware.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_passed_middleware(&self) {
+        self.has_passed_middleware.store(true, Ordering::Release);
     }
 
     pub(crate) fn has_responded(&self) -> bool {

@@ -2,18 +2,22 @@ use std::error::Error;
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 
+use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
+use tower::load_shed::error::Overloaded;
 use tower_layer::Layer;
 use tower_service::Service;
 
-use super::Incoming;
+use super::{HandlerKind, Incoming};
 use crate::{HandlerError, Payload, Rejection};
 
-/// Makes middleware of a tower `Layer`, as in `.wrap(from_layer(ConcurrencyLimitLayer::new(8)))`.
+type Boxed = Box<dyn Error + Send + Sync>;
+
+/// Makes middleware of a tower `Layer` that applies only to calls, as in `.wrap(from_call_layer(ConcurrencyLimitLayer::new(8)))`.
 ///
-/// The layer is applied once, so all wrapped handlers share its limits. Each request waits until a clone of the service is ready. A
-/// handler's error passes through unchanged, and the layer's own becomes `processor-failed` with its text.
-pub fn from_layer<L, S>(
+/// Jobs, streams and watches bypass it, so they neither use up its limits nor run into its timeouts. A call that `load_shed` of
+/// tower 0.5 rejects is [refused as unavailable](Incoming::shed), and moves to another server. Otherwise it is as [`from_layer`].
+pub fn from_call_layer<L, S>(
     layer: L,
 ) -> impl Fn(Incoming) -> BoxFuture<'static, Result<Payload, HandlerError>>
 where
@@ -23,16 +27,51 @@ where
 {
     let service = layer.layer(Proceed);
     move |request| {
-        let mut service = service.clone();
-        Box::pin(async move {
-            poll_fn(|cx| service.poll_ready(cx)).await.map_err(unbox)?;
-            service.call(request).await.map_err(unbox)
-        })
+        if request.kind() != HandlerKind::Call {
+            return Box::pin(request.proceed());
+        }
+        Box::pin(
+            call(service.clone(), request.clone()).map_err(move |error| {
+                if error.is::<Overloaded>() {
+                    request.shed(error.to_string())
+                } else {
+                    unbox(error)
+                }
+            }),
+        )
     }
 }
 
-fn unbox(error: impl Into<Box<dyn Error + Send + Sync>>) -> HandlerError {
-    match error.into().downcast::<Rejection>() {
+/// Makes middleware of a tower `Layer` that applies to every kind of request, for as long as its handler runs. For a limit or a
+/// timeout, use [`from_call_layer`].
+///
+/// The layer is applied once, so all wrapped handlers share its limits. Each request waits until a clone of the service is ready, so
+/// `rate_limit` needs a `buffer` before it. A handler's error passes through unchanged, and the layer's own becomes
+/// `processor-failed` with its text.
+pub fn from_layer<L, S>(
+    layer: L,
+) -> impl Fn(Incoming) -> BoxFuture<'static, Result<Payload, HandlerError>>
+where
+    L: Layer<Proceed, Service = S>,
+    S: Service<Incoming, Response = Payload, Future: Send> + Clone + Send + Sync + 'static,
+    S::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    let service = layer.layer(Proceed);
+    move |request| Box::pin(call(service.clone(), request).map_err(unbox))
+}
+
+async fn call<S>(mut service: S, request: Incoming) -> Result<Payload, Boxed>
+where
+    S: Service<Incoming, Response = Payload, Error: Into<Boxed>>,
+{
+    poll_fn(|cx| service.poll_ready(cx))
+        .await
+        .map_err(S::Error::into)?;
+    service.call(request).await.map_err(S::Error::into)
+}
+
+fn unbox(error: Boxed) -> HandlerError {
+    match error.downcast::<Rejection>() {
         Ok(it) => HandlerError::custom(it.why.unwrap_or_default(), it.payload),
         Err(error) => error.into(),
     }

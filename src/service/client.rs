@@ -1,14 +1,15 @@
+use std::error::Error;
 use std::sync::Arc;
 #[cfg(feature = "tower")]
 use std::task::{Context, Poll};
 use std::time::Duration;
 use std::{fmt, io};
 
-use nacp_runtime::{Download, MethodCall, Outgoing, Route, Source, Upload};
+use nacp_runtime::{Download, MethodCall, Outgoing, Route, Source, Upload, Watch};
 use serde::Serialize;
 
 use super::job::JobCall;
-use crate::{Handlers, IntoAppId, MemoryTransport, NApp};
+use crate::{Handlers, Headers, IntoAppId, MemoryTransport, NApp};
 
 /// Makes requests to one destination, with a default timeout and headers. Clones are cheap, and keep the app alive as its handle does.
 ///
@@ -80,6 +81,21 @@ impl Client {
         self
     }
 
+    /// Adds the headers that a function returns to each call, job and stream, and to each opening of a watch. Use it for a token
+    /// that expires. They win over those of [`with_header`](Self::with_header) and of earlier functions, and lose to a request's own.
+    ///
+    /// The function runs when the request is first polled, within its timeout, and requests leave in the order in which it finishes.
+    /// A request that then waits for its server keeps those headers. If the function fails, panics or takes 10 s, the request fails
+    /// unsent with [`HeaderFunction`](crate::RequestError::HeaderFunction), while a watch tries again.
+    #[doc(alias("interceptor", "metadata"))]
+    pub fn with_headers_from<F: HeaderFuture>(
+        mut self,
+        function: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self {
+        Arc::make_mut(&mut self.0).add_header_function(move || function().into_headers());
+        self
+    }
+
     /// Calls an ability.
     pub fn request<R, E>(&self, name: &str, args: &(impl Serialize + ?Sized)) -> MethodCall<R, E> {
         Outgoing::new(&self.0, name, args).into()
@@ -92,6 +108,11 @@ impl Client {
 
     /// Runs a job that has an output stream. Its result is ignored.
     pub fn download<T, E>(&self, name: &str, args: &(impl Serialize + ?Sized)) -> Download<T, E> {
+        Outgoing::new(&self.0, name, args).into()
+    }
+
+    /// Follows a [watched](crate::stream::watched) value.
+    pub fn watch<T, E>(&self, name: &str, args: &(impl Serialize + ?Sized)) -> Watch<T, E> {
         Outgoing::new(&self.0, name, args).into()
     }
 
@@ -113,6 +134,31 @@ impl Client {
         input: impl Source<I>,
     ) -> Download<T, E> {
         Download::with_input(Outgoing::new(&self.0, name, args), input)
+    }
+}
+
+/// What a [header function](Client::with_headers_from) returns: any future for a `Result` of names and values, such as
+/// `anyhow::Result<[(&str, String); 1]>` or a map.
+pub trait HeaderFuture: Send + 'static {
+    /// Converts its output.
+    fn into_headers(
+        self,
+    ) -> impl Future<Output = Result<Headers, Box<dyn Error + Send + Sync>>> + Send + 'static;
+}
+
+impl<F, H, N, V, E> HeaderFuture for F
+where
+    F: Future<Output = Result<H, E>> + Send + 'static,
+    H: IntoIterator<Item = (N, V)> + 'static,
+    N: Into<String> + 'static,
+    V: Into<String> + 'static,
+    E: Into<Box<dyn Error + Send + Sync>> + 'static,
+{
+    async fn into_headers(self) -> Result<Headers, Box<dyn Error + Send + Sync>> {
+        let pairs = self.await.map_err(E::into)?.into_iter();
+        Ok(pairs
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect())
     }
 }
 

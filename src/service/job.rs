@@ -14,7 +14,7 @@ use crate::{HandlerError, Job, RequestError, TypedItem, TypedJob};
 ///
 /// # Cancel safety
 ///
-/// Once the request is queued, dropping the future lets the job run.
+/// Once the request is queued, dropping the future lets the job run, unless it has no key and its method has the option `cancel`.
 #[must_use = "requests do nothing unless awaited"]
 pub struct JobCall<R, P = (), E = HandlerError> {
     job: OutgoingJob,

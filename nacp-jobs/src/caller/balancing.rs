@@ -1,7 +1,5 @@
 //! What load balancing needs of a call: its refusals, and its return from a worker's queue (specification, 15.5.8 to 15.5.10).
 
-use std::fmt::Display;
-
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{Payload, Text};
 
@@ -60,11 +58,9 @@ impl Call {
     }
 
     /// A bare timeout would hide why there was no worker, such as a rejected certificate (specification, 18.3.4).
-    pub(super) fn outcome_at_deadline(&self, outage: Option<&dyn Display>) -> Outcome {
+    pub(super) fn outcome_at_deadline(&self, outage: Option<Text>) -> Outcome {
         match outage.filter(|_| self.is_dispatched && self.first.is_none()) {
-            Some(error) => Outcome::Unreachable(Text::format(format_args!(
-                "cannot reach any worker: {error}"
-            ))),
+            Some(why) => Outcome::Unreachable(why),
             None => Outcome::Unanswered(Undelivered::Timeout),
         }
     }

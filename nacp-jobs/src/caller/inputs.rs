@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use nacp_proto::Text;
+
 use super::*;
 
 /// Every endpoint routes these. As a trait object, the caller is linked only into the programs that submit jobs.
@@ -27,7 +29,7 @@ pub(crate) trait CallerInputs: Send + Sync {
     fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId);
 
     /// `outage` is the last connection error of a hold, if no app is online.
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<&dyn fmt::Display>);
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>);
 
     fn handle_room(&mut self, app: &AppId);
 
@@ -118,7 +120,7 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<&dyn fmt::Display>) {
+    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>) {
         let Some(call) = self.calls.get(&id) else {
             return;
         };
@@ -233,6 +235,7 @@ impl CallerInputs for Caller {
                 self.note(id, Note::Queued);
                 self.schedule(id);
             }
+            self.abort_if_unwanted(io, id);
             return;
         }
 

@@ -55,6 +55,32 @@ impl Detached {
 }
 
 impl Caller {
+    /// Notes that nobody waits for a call any more. Returns whether that has aborted it.
+    pub(crate) fn handle_dropped(&mut self, io: &mut Io, id: CallId) -> bool {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.is_dropped = true;
+        }
+        self.abort_if_unwanted(io, id)
+    }
+
+    /// Aborts a dropped call whose worker asks for that (specification, 8.5.3). Returns whether it is such a call.
+    pub(super) fn abort_if_unwanted(&mut self, io: &mut Io, id: CallId) -> bool {
+        let is_unwanted = |call: &&mut Box<Call>| {
+            call.is_dropped
+                && call.status.is_cancellable
+                && call.state.has_request()
+                && !call.has_key()
+        };
+        let Some(call) = self.calls.get_mut(&id).filter(is_unwanted) else {
+            return false;
+        };
+        if call.abort.is_none() {
+            call.abort = Some(Vec::new());
+            self.abort(io, id);
+        }
+        true
+    }
+
     /// Stops reporting on a call. Its request stays unless it is redundant, and a dispatched or aborted call still reaches a worker.
     pub(crate) fn release(&mut self, io: &mut Io, id: CallId) {
         if let Some(loss) = self.unread.remove(&id) {

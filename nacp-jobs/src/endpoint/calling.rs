@@ -69,6 +69,11 @@ impl Endpoint {
         call
     }
 
+    /// Returns how long a dispatched watch should wait for an unreachable server, as its [`Submission::max_away`].
+    pub const fn failover_delay(&self) -> Duration {
+        self.config.failover_delay
+    }
+
     /// Signals a job, whichever request or worker it has now or gets later. The token settles on delivery.
     ///
     /// An abort of a stored job settles when it is committed; without a key, only if it follows the acceptance. A dispatched one
@@ -122,8 +127,10 @@ impl Endpoint {
     ///
     /// A join ends at once, also at the worker. Of the other calls for one job, only the first stays until the job has ended.
     /// A call with streams has both ends dropped, and is reported until it finishes. It is aborted if its input is unused.
+    /// So is any job without a key whose handler is [cancellable](Self::set_cancellable).
     pub fn release(&mut self, now: Instant, call: CallId) {
         self.touch(now);
+        self.caller.get().handle_dropped(&mut self.io, call);
         if self.streams.has(StreamOwner::Call(call)) {
             self.has_stream_work = true;
             return self.streams.release(&mut self.io, call);
@@ -134,7 +141,10 @@ impl Endpoint {
     /// Releases a call, and withdraws it if it has not been transmitted.
     pub fn cancel(&mut self, now: Instant, call: CallId) {
         self.touch(now);
-        if self.streams.has(StreamOwner::Call(call)) {
+        // An abort needs its request.
+        if self.streams.has(StreamOwner::Call(call))
+            || self.caller.get().handle_dropped(&mut self.io, call)
+        {
             return self.release(now, call);
         }
         self.caller.get().cancel(&mut self.io, call);

@@ -87,6 +87,16 @@ impl Endpoint {
         self.holds().map(|it| it.explain(app)).unwrap_or_default()
     }
 
+    /// Describes the outage for which requests to an app, or with `None` to any app, are held. Returns `None` if there is none.
+    pub fn outage(&self, app: Option<&AppId>) -> Option<Text> {
+        match app {
+            Some(app) => {
+                (self.holds_for(app) && !self.io.is_online(app)).then(|| self.why_unreachable(app))
+            }
+            None => self.holds()?.outage(&self.io.node),
+        }
+    }
+
     /// As [`Node::disconnect`](nacp_link::Node::disconnect), and fails what is held for the app with `peer-gone`.
     pub fn disconnect(&mut self, now: Instant, app: &AppId, token: Option<Token>) {
         self.touch(now);

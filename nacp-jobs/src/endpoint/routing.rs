@@ -141,7 +141,7 @@ impl Endpoint {
                 if let Some(caller) = self.caller.inputs() {
                     let holds = self.holder.as_ref().map(|it| it.holds());
                     let outage = holds.and_then(|it| it.outage(&io.node));
-                    caller.handle_call_due(io, call, outage.map(|it| it as _));
+                    caller.handle_call_due(io, call, outage);
                 }
             }
             Timer::Probe(app) => self.with_caller(|it, io| it.handle_probe_due(io, &app)),
@@ -154,6 +154,7 @@ impl Endpoint {
                 self.has_stream_work = true;
                 self.streams.handle_drain_due(io, run);
             }
+            Timer::StreamDeadline(run) => self.streams(self.io.now).handle_deadline(run),
             Timer::StreamMemory => {
                 self.has_stream_work = true;
                 self.streams.handle_memory_due(io);
@@ -375,7 +376,13 @@ impl Endpoint {
             Some(Purpose::StreamPart(run)) => self
                 .streams(self.io.now)
                 .handle_part_settled(run, settlement.undelivered()),
-            Some(Purpose::Report(_) | Purpose::Probe | Purpose::Segment(_)) | None => {}
+            Some(
+                Purpose::Report(_)
+                | Purpose::OptionalResponse
+                | Purpose::Probe
+                | Purpose::Segment(_),
+            )
+            | None => {}
         }
     }
 }

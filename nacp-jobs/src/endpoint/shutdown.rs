@@ -48,7 +48,7 @@ impl Endpoint {
             return self.delivery = Some(delivery);
         }
         for token in delivery.tokens {
-            io.node.wait_delivered(io.now, token);
+            io.wait_delivered(token);
         }
     }
 

@@ -28,6 +28,25 @@ impl Endpoint {
         self.worker.set_streaming(handler, streaming);
     }
 
+    /// Promises that [`handle_started`](Self::handle_started) is called. Otherwise a handler counts as started once it has a slot.
+    pub const fn report_starts(&mut self) {
+        self.reports_starts = true;
+    }
+
+    /// Reports that a handler with streams has passed any middleware, and has run until it first waits.
+    pub fn handle_started(&mut self, now: Instant, run: RunId) {
+        self.streams(now).set_started(run, true);
+    }
+
+    /// Polls for the start of a call's handler, or its failure before that. [`Effect::Readable`] says when to poll again.
+    pub fn poll_started(
+        &mut self,
+        now: Instant,
+        owner: StreamOwner,
+    ) -> Poll<Result<(), StreamFailure>> {
+        self.streams(now).poll_started(owner)
+    }
+
     /// Lets a handler write its output. A success then waits until that is closed, reset or dropped.
     pub fn open_output(&mut self, now: Instant, run: RunId) {
         self.streams(now).open_output(run);
@@ -168,7 +187,8 @@ impl Endpoint {
         worker: Option<&AppId>,
     ) -> Opening {
         let request = &mut submission.request;
-        let opening = self.streams.opening(&mut self.io, &request.target, worker);
+        let mut opening = self.streams.opening(&mut self.io, &request.target, worker);
+        opening.awaits_start = submission.awaits_start;
         request.payload = Payload::array(&[crate::wire::encode(&opening), request.payload.clone()]);
         opening
     }
@@ -279,8 +299,12 @@ impl Endpoint {
         if let Effect::Start(start) = effect
             && let Some(streaming) = self.worker.streaming(start.handler)
         {
+            let opening = start.opening.as_deref();
             self.streams
-                .add_run(&self.io, start, streaming, start.opening.as_deref());
+                .add_run(&mut self.io, start, streaming, opening);
+            if self.reports_starts && opening.is_some_and(|it| it.awaits_start) {
+                self.streams.set_started(start.run, false);
+            }
             self.has_stream_work = true;
         }
         if let Some(streams) = LazyLock::get_mut(&mut self.streams) {
@@ -311,6 +335,7 @@ impl Endpoint {
                 Command::Pin(call) => self.with_caller(|it, _| it.commands().pin(call)),
                 Command::Fail(call, answer) => self.with_caller(|it, io| it.fail(io, call, answer)),
                 Command::Release(call) => self.with_caller(|it, _| it.handle_streams_ended(call)),
+                Command::Expire(run) => self.worker.expire_run(io, run),
                 Command::PausePoint(run) => self.worker.pause_point(io, run),
                 Command::SendPart(run, part) => {
                     let token = io.token(Purpose::StreamPart(run));

@@ -91,8 +91,15 @@ impl Holds {
         if let Some(own) = self.of(app) {
             return own.error.as_ref();
         }
-        let gateways = self.0.iter().rev().filter(|hold| hold.may_be_gateway);
-        gateways.flat_map(|hold| &hold.error).next()
+        self.latest_error(|hold| hold.may_be_gateway)
+    }
+
+    fn latest_error(&self, is_relevant: fn(&&Hold) -> bool) -> Option<&Arc<dyn HoldError>> {
+        self.0
+            .iter()
+            .rev()
+            .filter(is_relevant)
+            .find_map(|hold| hold.error.as_ref())
     }
 
     /// Says why an app is not online.
@@ -103,10 +110,14 @@ impl Holds {
         }
     }
 
-    /// Returns a connection error if no app is online.
-    pub(crate) fn outage(&self, node: &Node) -> Option<&dyn HoldError> {
-        let error = self.0.iter().find_map(|hold| hold.error.as_deref());
-        error.filter(|_| node.online().next().is_none())
+    /// Says why no app is online, if none is and a connection has failed.
+    pub(crate) fn outage(&self, node: &Node) -> Option<Text> {
+        let error = self
+            .latest_error(|_| true)
+            .filter(|_| node.online().next().is_none())?;
+        Some(Text::format(format_args!(
+            "cannot reach any worker: {error}"
+        )))
     }
 
     fn of(&self, app: &AppId) -> Option<&Hold> {

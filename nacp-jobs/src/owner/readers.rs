@@ -229,6 +229,10 @@ impl Readers {
         Some((*id, self.all.get(id)?.job))
     }
 
+    pub(crate) fn job_of(&self, id: ReaderId) -> Option<JobId> {
+        Some(self.all.get(&id)?.job)
+    }
+
     pub(crate) fn of(&self, job: JobId) -> impl Iterator<Item = (ReaderId, &Reader)> {
         let ids = self
             .by_job

@@ -13,6 +13,9 @@ pub enum Streaming {
     Output,
     /// Input, and perhaps output. A caller without streams is refused.
     Input,
+    /// Only output, of which the newest item matters (specification, 17.9). It has room only once the last item is acknowledged.
+    /// The handler is interrupted when its reader leaves or the app drains, and must then return.
+    Watch,
 }
 
 /// The state of a stream after [`Endpoint::write_item`](crate::Endpoint::write_item).

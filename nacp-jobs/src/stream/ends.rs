@@ -92,7 +92,7 @@ impl Streams {
             entry.account(&io.node, &mut self.ledger);
             written.is_writable = entry.has_room();
         }
-        written.is_writable &= !entry.is_paused();
+        written.is_writable &= !entry.is_paused() && entry.has_room();
         Ok(written)
     }
 
@@ -150,6 +150,19 @@ impl Streams {
     }
 
     // ---- reading
+
+    pub(crate) fn poll_started(&mut self, owner: StreamOwner) -> Poll<Verdict> {
+        let entry = self.entry(owner)?;
+        match (&mut entry.role, entry.pair.received()) {
+            (Role::Worker(_), _) => Poll::Ready(Ok(())),
+            _ if entry.pair.has_started() => Poll::Ready(Ok(())),
+            (_, Some(verdict)) => Poll::Ready(verdict.clone()),
+            (Role::Caller(calling), None) => {
+                calling.awaits_start = true;
+                Poll::Pending
+            }
+        }
+    }
 
     pub(crate) fn poll_readable(&mut self, owner: StreamOwner) -> Poll<Verdict> {
         self.running(owner, |entry| entry.is_reader_waiting = true)

@@ -10,7 +10,7 @@ use super::segment::End;
 use crate::effect::{Effect, Outcome};
 use crate::failure::Failure;
 use crate::ids::StreamOwner;
-use crate::io::Io;
+use crate::io::{Alarm, Io};
 use crate::mailbox::Interrupted;
 
 #[derive(Debug)]
@@ -44,6 +44,7 @@ pub(super) struct Calling {
     pub(super) has_used_input: bool,
     pub(super) is_finished: bool,
     pub(super) is_released: bool,
+    pub(super) awaits_start: bool,
 }
 
 #[derive(Debug, Default)]
@@ -61,6 +62,8 @@ pub(super) struct Serving {
     /// Whether the driver waits to learn if the handler's success stands.
     pub(super) awaits_success: bool,
     pub(super) has_noticed_drain: bool,
+    pub(super) is_watch: bool,
+    pub(super) deadline: Alarm,
 }
 
 impl Serving {
@@ -138,8 +141,24 @@ impl Entry {
                 parts: Some(unconsumed),
                 ..
             }) => unconsumed == 0,
+            Role::Worker(Serving { is_watch: true, .. }) => {
+                self.pair.has_room() && self.pair.sender().is_flushed()
+            }
             Role::Worker(_) | Role::Caller(_) => self.pair.has_room(),
         }
+    }
+
+    /// Returns whether it is a watch that can send no more. Its handler would notice that only at the next change.
+    pub(super) const fn is_unread_watch(&self) -> bool {
+        matches!(
+            self.role,
+            Role::Worker(Serving {
+                is_watch: true,
+                interrupted: None,
+                answer: None,
+                ..
+            })
+        ) && self.pair.sent().is_some()
     }
 
     /// Returns how the written stream has ended, if it has.
@@ -245,6 +264,13 @@ impl Entry {
         {
             serving.awaits_success = false;
             io.emit(Effect::Writable(owner));
+        }
+        if let Role::Caller(calling) = &mut self.role
+            && calling.awaits_start
+            && (self.pair.has_started() || self.pair.is_readable())
+        {
+            calling.awaits_start = false;
+            io.emit(Effect::Readable(owner));
         }
         let writer = self.writer.is_some_and(|wait| match wait {
             WriterWait::Room => {

@@ -1,6 +1,7 @@
 //! Begins and ends streams with their jobs (specification, 17.1 and 17.5).
 
 use std::task::Poll;
+use std::time::Duration;
 
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Signal, Text};
@@ -14,8 +15,12 @@ use super::{Command, Streams};
 use crate::effect::{Effect, Start};
 use crate::failure::Failure;
 use crate::ids::{CallId, RunId, StreamOwner};
-use crate::io::{DRAIN_CHECK, Io, Timer};
+use crate::io::{DRAIN_CHECK, Io, Timer, after};
+use crate::mailbox::Interrupted;
 use crate::wire::{MAX_NUMBER, Opening};
+
+/// A caller that is still there should see its own timeout first. Releases up to 0.2.4 would report the response as a failure.
+const DEADLINE_SLACK: Duration = Duration::from_millis(100);
 
 impl Streams {
     /// Chooses the id and the first grant of a call. Without a worker there is no account yet, so the grant is the smallest.
@@ -25,6 +30,7 @@ impl Streams {
             name: name.clone(),
             id: start.wrapping_add(io.next_id()) % MAX_NUMBER,
             credit: worker.map_or(MIN_WINDOW, |app| self.ledger.first_window(&io.node, app)),
+            awaits_start: false,
         }
     }
 
@@ -54,7 +60,7 @@ impl Streams {
     /// Adds the streams of a handler. Without an `opening`, its caller receives parts.
     pub(crate) fn add_run(
         &mut self,
-        io: &Io,
+        io: &mut Io,
         start: &Start,
         streaming: Streaming,
         opening: Option<&Opening>,
@@ -62,7 +68,7 @@ impl Streams {
         let (id, credit) = opening.map_or((0, 0), |it| (it.id, it.credit));
         let window = self.ledger.first_window(&io.node, &start.from);
         let mut pair = Pair::new(Side::Worker, id, credit, window);
-        if streaming == Streaming::Output || opening.is_none() {
+        if streaming != Streaming::Input || opening.is_none() {
             pair.discard_received();
             pair.send_stop();
         }
@@ -70,15 +76,42 @@ impl Streams {
         if opening.is_none() || is_duplicate {
             pair.disconnect();
         }
-        let role = Role::Worker(Serving {
+        let mut serving = Serving {
             parts: opening.is_none().then_some(0),
+            is_watch: streaming == Streaming::Watch,
             ..Serving::default()
-        });
+        };
+        // A job may have waited for its slot beyond the deadline, and a timer that fires late would pass for a suspended process.
+        let deadline = start
+            .deadline
+            .map(|at| after(at, DEADLINE_SLACK).max(io.now));
+        io.set(
+            &mut serving.deadline,
+            Timer::StreamDeadline(start.run),
+            deadline,
+        );
+        let role = Role::Worker(serving);
         let owner = StreamOwner::Run(start.run);
         self.insert(io, owner, pair, start.from.clone(), role);
         if opening.is_some() && !self.bind(io, owner, &start.from) {
             let violation = "another job has the same stream id";
             self.fail(owner, StreamFailure::Violation(violation), violation);
+        }
+    }
+
+    pub(crate) fn set_started(&mut self, run: RunId, has_started: bool) {
+        if let Some(entry) = self.entries.change(StreamOwner::Run(run)) {
+            entry.pair.set_started(has_started);
+        }
+    }
+
+    /// Ends a job whose caller has timed out, and may not be there to cancel it or to acknowledge its output.
+    pub(crate) fn handle_deadline(&mut self, run: RunId) {
+        if let Some(entry) = self.entries.change(StreamOwner::Run(run)) {
+            entry.handle_interrupted(Interrupted::Aborted);
+            entry.pair.end_sending(Err(StreamFailure::Closed));
+            entry.pair.disconnect();
+            self.commands.push_back(Command::Expire(run));
         }
     }
 

@@ -29,6 +29,8 @@ pub(super) struct Pair {
     is_open: bool,
     /// Whether it has sent or acknowledged a segment.
     is_confirmed: bool,
+    /// Whether the handler has begun, as far as the caller knows or is to be told.
+    has_started: bool,
     stops: bool,
     cancels: bool,
     /// Whether the credit or a flag must be sent, even without data.
@@ -52,6 +54,7 @@ impl Pair {
             received: None,
             is_open: side == Side::Worker,
             is_confirmed: false,
+            has_started: side == Side::Worker,
             stops: false,
             cancels: false,
             is_header_due: side == Side::Worker,
@@ -79,6 +82,15 @@ impl Pair {
         &self.sender
     }
 
+    pub(super) const fn has_started(&self) -> bool {
+        self.has_started
+    }
+
+    pub(super) const fn set_started(&mut self, has_started: bool) {
+        self.is_header_due |= self.has_started != has_started;
+        self.has_started = has_started;
+    }
+
     // ---- segments
 
     pub(super) fn handle_segment(
@@ -88,6 +100,8 @@ impl Pair {
         max_item: u64,
     ) -> Result<(), Violation> {
         (self.is_open, self.is_confirmed) = (true, true);
+        self.has_started |=
+            header.from == Side::Worker && (!header.is_starting || !data.is_empty());
         self.sender.handle_credit(header.credit);
         if header.stops {
             self.handle_stop();
@@ -116,6 +130,7 @@ impl Pair {
             end: span.end,
             stops: self.stops,
             cancels: self.cancels,
+            is_starting: self.side == Side::Worker && !self.has_started,
             id: self.id,
             credit: self.receiver.credit(),
             offset: span.offset,
@@ -250,6 +265,11 @@ impl Pair {
     pub(super) const fn grant(&mut self, bytes: u64) {
         self.receiver.grant(bytes);
         self.is_header_due = true;
+    }
+
+    /// Returns what follows the buffered items, once nothing more is received.
+    pub(super) const fn received(&self) -> Option<&Verdict> {
+        self.received.as_ref()
     }
 
     pub(super) fn is_readable(&self) -> bool {

@@ -33,6 +33,7 @@ pub(super) struct Header {
     pub(super) end: Option<End>,
     pub(super) stops: bool,
     pub(super) cancels: bool,
+    pub(super) is_starting: bool,
     pub(super) id: u64,
     pub(super) credit: u64,
     pub(super) offset: u64,
@@ -43,6 +44,7 @@ const END: u8 = 2;
 const RESET: u8 = 4;
 const STOP: u8 = 8;
 const CANCEL: u8 = 16;
+const STARTING: u8 = 32;
 
 impl Header {
     pub(super) const LEN: usize = 25;
@@ -53,6 +55,7 @@ impl Header {
             end: None,
             stops: false,
             cancels: true,
+            is_starting: false,
             id,
             credit: 0,
             offset: 0,
@@ -66,7 +69,8 @@ impl Header {
             | flag(END, self.end == Some(End::Complete))
             | flag(RESET, self.end == Some(End::Reset))
             | flag(STOP, self.stops)
-            | flag(CANCEL, self.cancels);
+            | flag(CANCEL, self.cancels)
+            | flag(STARTING, self.is_starting);
         bytes[1..].copy_from_slice(
             [self.id, self.credit, self.offset]
                 .map(u64::to_be_bytes)
@@ -94,6 +98,7 @@ impl Header {
             end: end.filter(|_| !has(WORKER)),
             stops: has(STOP),
             cancels: has(CANCEL) && !has(WORKER),
+            is_starting: has(STARTING) && has(WORKER),
             id: number()?,
             credit: number()?,
             offset: number()?,

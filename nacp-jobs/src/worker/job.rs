@@ -42,6 +42,8 @@ pub(super) struct Job {
     /// Whether an abort has arrived after the success. It applies only if that cannot be stored.
     pub(super) is_abort_deferred: bool,
     pub(super) wants_pause: bool,
+    /// Whether its status asks the caller to abort it when nobody waits.
+    pub(super) is_cancellable: bool,
     /// The queue position as last refreshed.
     pub(super) place: u64,
     /// Allocated on first use, which keeps a queued job small.
@@ -93,6 +95,7 @@ impl Job {
             is_abort_committed: false,
             is_abort_deferred: false,
             wants_pause: record.is_paused,
+            is_cancellable: false,
             place: 0,
             detail: None,
         };
@@ -287,6 +290,7 @@ impl Job {
                 State::Held | State::Paused | State::Quarantined | State::AwaitingHandler
             ),
             is_movable: self.is_movable(),
+            is_cancellable: self.is_cancellable,
             place: waits.then(|| self.place.max(1)),
             ..Status::default()
         }

@@ -33,6 +33,7 @@ pub(super) struct Slots {
 struct Handler {
     pool: Pool,
     streaming: Option<Streaming>,
+    is_cancellable: bool,
     /// Jobs and runs that need the handler, plus one while it is registered.
     users: usize,
 }
@@ -54,6 +55,7 @@ impl Slots {
         let handler = Handler {
             pool: Pool::new(limit.or_else(|| Some(shared?.count))),
             streaming: None,
+            is_cancellable: false,
             users: 1,
         };
         self.handlers.insert(id, handler);
@@ -79,6 +81,27 @@ impl Slots {
 
     pub(super) fn streaming(&self, id: HandlerId) -> Option<Streaming> {
         self.handlers.get(&id)?.streaming
+    }
+
+    pub(super) fn set_cancellable(&mut self, id: HandlerId) {
+        if let Some(handler) = self.handlers.get_mut(&id) {
+            handler.is_cancellable = true;
+        }
+    }
+
+    /// Returns whether a caller must be asked to abort a job that it drops. It does so unasked if its streams have had no input.
+    pub(super) fn asks_for_abort(&self, name: &str, has_streams: bool) -> bool {
+        let handler = self
+            .registered
+            .get(name)
+            .and_then(|id| self.handlers.get(id));
+        handler.is_some_and(|it| {
+            it.is_cancellable && (!has_streams || it.streaming == Some(Streaming::Input))
+        })
+    }
+
+    pub(super) fn is_watch(&self, job: &Job) -> bool {
+        job.handler.and_then(|id| self.streaming(id)) == Some(Streaming::Watch)
     }
 
     pub(super) fn describe_shared(&self) -> Vec<Shared> {

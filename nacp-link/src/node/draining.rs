@@ -18,11 +18,23 @@ impl Node {
     /// Settles the token when the responses that are queued now have been acknowledged, or their links have been dropped or
     /// offline for 15 s. That is noticed in [`poll_transmit`](Self::poll_transmit).
     pub fn wait_delivered(&mut self, now: Instant, token: Token) {
+        self.wait_delivered_except(now, token, &|_| false);
+    }
+
+    /// As [`wait_delivered`](Self::wait_delivered), without the responses whose own token `is_optional` accepts.
+    pub fn wait_delivered_except(
+        &mut self,
+        now: Instant,
+        token: Token,
+        is_optional: &dyn Fn(Token) -> bool,
+    ) {
         self.out.set_now(now);
         let mut responses = Vec::new();
         for (key, link) in self.links.iter_mut() {
             let before = responses.len();
-            responses.extend(link.outbound().responses().map(|it| (key, it.id.clone())));
+            let all = link.outbound().responses();
+            let awaited = all.filter(|it| !it.token.is_some_and(is_optional));
+            responses.extend(awaited.map(|it| (key, it.id.clone())));
             if responses.len() > before
                 && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
             {

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::connect_error::{ConnectError, CredentialError};
 
 /// As long as a policy has for its decision.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Supply<T> = BoxFuture<'static, Result<T, ConnectError>>;
 

@@ -1,6 +1,7 @@
 //! Requests before they are sent: their destinations and options, and the futures that send them.
 
 mod download;
+mod header_function;
 mod method_call;
 mod options;
 mod outgoing;
@@ -9,6 +10,7 @@ mod outgoing_job;
 mod route;
 mod transfer;
 mod upload;
+mod watch;
 
 pub use download::Download;
 pub use method_call::MethodCall;
@@ -18,3 +20,4 @@ pub use outgoing_job::OutgoingJob;
 pub use route::Route;
 pub use transfer::Source;
 pub use upload::Upload;
+pub use watch::Watch;

@@ -134,6 +134,7 @@ impl State {
                 observers.watches.push(&change, wakes);
                 if change.cause == Cause::PrincipalChanged {
                     pending.senders.handle_principal_changed(&change.app);
+                    pending.watched.end(&change.app);
                 }
                 wakes.wake(pending.senders.waker(&change.app));
                 if self.dialler.handle_link(&change.app) {

@@ -9,8 +9,9 @@ use nacp_jobs::{Endpoint, Streaming};
 use nacp_proto::{Decl, Entry, RequestKind, Text};
 
 use super::Driver;
+use super::cancelling::Cancelling;
 use super::handler::{Handler, Sequential, SkipAbandoned, Timed, Wrappable};
-use super::middleware::{Chain, Middleware};
+use super::middleware::{Chain, HandlerKind, Middleware};
 use super::stream::delivering::Delivering;
 use crate::executor::SharedHandler;
 use crate::serving::handlers::{Handlers, entries};
@@ -30,6 +31,8 @@ pub struct Registration {
     pub streaming: Option<Streaming>,
     /// Whether a request is not started if its caller has given up by then. Default `false`.
     pub skips_abandoned: bool,
+    /// Whether the handler is also dropped if its caller gives up later, unless the job has a key. A watch's always is. Default `false`.
+    pub cancels_abandoned: bool,
     /// Runs around the handler, the outermost first.
     pub middleware: Vec<Middleware>,
     handler: Arc<dyn Wrappable>,
@@ -45,6 +48,7 @@ impl Registration {
             shared_slots: None,
             streaming: None,
             skips_abandoned: false,
+            cancels_abandoned: false,
             middleware: Vec::new(),
             handler: Arc::new(Timed::new(handler)),
         }
@@ -55,11 +59,32 @@ impl Registration {
         entries(decl, self.kind).push(self.entry.clone());
     }
 
+    fn is_cancellable(&self) -> bool {
+        self.cancels_abandoned || self.streaming == Some(Streaming::Watch)
+    }
+
+    const fn handler_kind(&self) -> HandlerKind {
+        match (self.kind, self.streaming) {
+            (RequestKind::Ability, _) => HandlerKind::Call,
+            (RequestKind::Event, None) => HandlerKind::Job,
+            (RequestKind::Event, Some(Streaming::Watch)) => HandlerKind::Watch,
+            (RequestKind::Event, Some(_)) => HandlerKind::Stream,
+        }
+    }
+
     /// Adds only the wrappers that are asked for, from the inside out. `outer` is the app's middleware.
     fn wrapped(&self, outer: &[Middleware]) -> SharedHandler<Driver> {
         let middleware = [outer, &self.middleware].concat();
         let mut inner = Arc::clone(&self.handler);
-        if self.streaming.is_some() {
+        let has_streams = self.streaming.is_some();
+        let skips_abandoned = self.skips_abandoned || self.is_cancellable();
+        if self.is_cancellable() {
+            inner = Arc::new(Timed::new(Cancelling {
+                handler: inner,
+                has_streams,
+            }));
+        }
+        if has_streams {
             inner = Arc::new(Timed::new(Delivering(inner)));
         }
         let mut handler: SharedHandler<Driver> = match middleware.first() {
@@ -67,11 +92,11 @@ impl Registration {
             Some(&Middleware { handler_of, .. }) => handler_of(Chain {
                 middleware,
                 handler: inner,
-                has_streams: self.streaming.is_some(),
-                skips_abandoned: self.skips_abandoned,
+                kind: self.handler_kind(),
+                skips_abandoned,
             }),
         };
-        if self.skips_abandoned {
+        if skips_abandoned {
             handler = Arc::new(SkipAbandoned(handler));
         }
         if self.is_sequential {
@@ -99,6 +124,7 @@ pub(super) fn register(
 ) {
     let mut shared = HashMap::new();
     for new in handlers {
+        let is_cancellable = new.is_cancellable();
         let (handler, entry) = (new.wrapped(middleware), new.entry);
         if new.kind == RequestKind::Ability {
             table.add_ability(entry, handler);
@@ -117,6 +143,9 @@ pub(super) fn register(
         };
         if let Some(streaming) = new.streaming {
             endpoint.set_streaming(id, streaming);
+        }
+        if is_cancellable {
+            endpoint.set_cancellable(id);
         }
         table.add_job(entry, id, handler);
     }

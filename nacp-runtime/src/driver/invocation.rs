@@ -18,7 +18,7 @@ use crate::clock::{now, sleep_until};
 use crate::executor::scheduler::requeue;
 use crate::pending::waiters::delivered;
 use crate::policy::admission::Attached;
-use crate::run::{Owner, Run, TimeSlice};
+use crate::run::{Input, Owner, Pass, Run, TimeSlice};
 
 /// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
 ///
@@ -27,6 +27,7 @@ use crate::run::{Owner, Run, TimeSlice};
 pub struct Invocation {
     driver: Arc<Driver>,
     pub(super) run: Arc<Run>,
+    pub(super) pass: Pass,
 }
 
 impl Invocation {
@@ -35,6 +36,7 @@ impl Invocation {
         Self {
             driver: Arc::clone(driver),
             run: Arc::clone(run),
+            pass: Pass::default(),
         }
     }
 
@@ -136,15 +138,29 @@ impl Invocation {
         cause
     }
 
-    /// Waits until the handler should stop, the caller has dropped the call, or the deadline has passed. Cancel safe.
+    /// Waits until the handler should stop, the caller has dropped the call, the deadline has passed, or middleware has cancelled
+    /// the handler. Cancel safe.
     pub async fn abandoned(&self) {
         let unwanted = self
             .run
             .input
-            .wait_for(|input| (input.is_abandoned || input.interrupted.is_some()).then_some(()));
+            .wait_for(|input| self.is_unwanted(input).then_some(()));
         let timer = sleep_until(self.deadline());
         self.driver.scheduler.until(timer, pin!(unwanted)).await;
         cooperate().await;
+    }
+
+    /// Returns whether [`abandoned`](Self::abandoned) would complete at once.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.has_expired() || self.is_unwanted(&self.run.input.lock())
+    }
+
+    pub(super) fn has_expired(&self) -> bool {
+        self.deadline().is_some_and(|deadline| deadline <= now())
+    }
+
+    fn is_unwanted(&self, input: &Input) -> bool {
+        input.is_abandoned || input.interrupted.is_some() || input.is_cancelled(self.pass)
     }
 
     /// Waits until the app has begun to drain, finish its jobs or terminate. Cancel safe.

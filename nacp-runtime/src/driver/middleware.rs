@@ -16,6 +16,7 @@ use super::handler::{Handler, Timed, Wrappable, panicked, skipped};
 use super::invocation::Invocation;
 use crate::HandlerError;
 use crate::executor::SharedHandler;
+use crate::run::{Pass, Run};
 
 type Handled = Result<Payload, HandlerError>;
 
@@ -46,6 +47,20 @@ impl fmt::Debug for Middleware {
     }
 }
 
+/// What kind of handler a request is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum HandlerKind {
+    /// An ability.
+    Call,
+    /// A job without streams.
+    Job,
+    /// An upload, a download or a two-way stream.
+    Stream,
+    /// A watch, which lasts as long as its client follows it.
+    Watch,
+}
+
 /// A request on its way through middleware. To retry it, proceed with a clone.
 #[derive(Clone)]
 pub struct Incoming {
@@ -60,6 +75,28 @@ impl Incoming {
     /// Returns the handler's name, such as `Files.size`.
     pub fn name(&self) -> &str {
         &self.invocation.run.name
+    }
+
+    /// Returns the handler's kind. It does not depend on how the caller has made the request.
+    pub fn kind(&self) -> HandlerKind {
+        self.chain.kind
+    }
+
+    /// Returns an error that refuses the request as unavailable, for a server that is overloaded.
+    ///
+    /// An `any` client then sends a call or a job to another server, `forever()` sends it again later, and a watch reopens. A stream
+    /// fails with the refusal. For a job with a key it is an ordinary refusal. If a clone of this request has reached the handler, it
+    /// is an ordinary failure, so that the handler does not run twice.
+    #[doc(alias("unavailable", "overloaded"))]
+    pub fn shed(&self, error: impl Into<String>) -> HandlerError {
+        if self.invocation.run.has_passed_middleware() {
+            HandlerError::failed(error)
+        } else if self.invocation.key().is_some() {
+            // It becomes the key's outcome, which a resubmission would only read again.
+            HandlerError::rejected(error)
+        } else {
+            HandlerError::unavailable(error.into())
+        }
     }
 
     /// Returns the caller's app id.
@@ -107,14 +144,23 @@ impl Incoming {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future cancels the handler at its current `await`.
+    /// Dropping the future cancels the handler at its current `await`, and ends the requests that it has made `within` its context.
     pub async fn proceed(mut self) -> Result<Payload, HandlerError> {
+        let run = Arc::clone(&self.invocation.run);
+        self.invocation.pass = run.next_pass();
+        let mut guard = CancelOnDrop(run, Some(self.invocation.pass));
+        let handled = self.run_next().await;
+        guard.1 = None;
+        handled
+    }
+
+    async fn run_next(mut self) -> Handled {
         let chain = Arc::clone(&self.chain);
         if let Some(Middleware { function: next, .. }) = chain.middleware.get(self.depth) {
             self.depth += 1;
             return next(self).await;
         }
-        HandlerError::check(if chain.has_streams {
+        HandlerError::check(if chain.has_streams() {
             chain.handle_once(self.invocation, self.argument).await
         } else {
             chain.handle(self.invocation, self.argument).await
@@ -137,15 +183,31 @@ impl fmt::Debug for Incoming {
     }
 }
 
+/// Ends what has inherited from a pass, unless that has completed.
+struct CancelOnDrop(Arc<Run>, Option<Pass>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        if let Self(run, Some(pass)) = self {
+            run.input.lock().middleware().cancelled.push(*pass);
+            run.input.wake();
+        }
+    }
+}
+
 /// A handler with its middleware, the outermost first.
 pub(super) struct Chain {
     pub(super) middleware: Vec<Middleware>,
     pub(super) handler: Arc<dyn Wrappable>,
-    pub(super) has_streams: bool,
+    pub(super) kind: HandlerKind,
     pub(super) skips_abandoned: bool,
 }
 
 impl Chain {
+    const fn has_streams(&self) -> bool {
+        matches!(self.kind, HandlerKind::Stream | HandlerKind::Watch)
+    }
+
     fn into_handler(self) -> SharedHandler<Driver> {
         Arc::new(Timed::new(Arc::new(self)))
     }
@@ -159,6 +221,7 @@ impl Chain {
         if run.has_responded() {
             return Failure::new("the handler has already responded").failed();
         }
+        run.set_passed_middleware();
         let mut handling =
             AssertUnwindSafe(self.handler.call_untimed(invocation, argument)).catch_unwind();
         // Middleware may have moved the request to another task.
@@ -188,14 +251,14 @@ impl Chain {
 
 impl Handler for Arc<Chain> {
     async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
-        let streaming = self.has_streams.then(|| Arc::clone(&invocation.run));
+        let streaming = self.has_streams().then(|| Arc::clone(&invocation.run));
         let request = Incoming {
             invocation,
             argument,
             chain: Self::clone(self),
             depth: 0,
         };
-        let result = match request.proceed().await {
+        let result = match request.run_next().await {
             Ok(result) => result,
             Err(error) => return error.into_answer(),
         };

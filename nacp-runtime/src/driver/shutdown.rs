@@ -26,6 +26,7 @@ impl Driver {
     pub async fn disconnect(self: &Arc<Self>, app: &AppId) -> Result<(), Undelivered> {
         let mut leaving = self.begin(|state, now, token| {
             state.stop_dialling(now, app);
+            state.pending.watched.end(app);
             state.endpoint.disconnect(now, app, Some(token));
         });
         self.wake_senders();

@@ -4,6 +4,7 @@ pub(super) mod byte_writer;
 pub(super) mod delivering;
 pub(super) mod receiver;
 pub(super) mod sender;
+mod watched;
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -245,6 +246,10 @@ impl Drop for StreamWriter {
 }
 
 impl StreamReader {
+    pub(super) fn poll_started(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
+        self.end.poll(cx, Half::Reader, Endpoint::poll_started)
+    }
+
     /// Polls for the next item. A failure is the last one.
     pub fn poll_next(
         &mut self,

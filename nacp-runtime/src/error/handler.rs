@@ -61,6 +61,14 @@ impl HandlerError {
         }
     }
 
+    pub(crate) fn unavailable(error: String) -> Self {
+        let mut failure = Failure::new(error);
+        failure.is_unavailable = true;
+        Self {
+            answer: failure.rejected(),
+        }
+    }
+
     pub(crate) fn check(answer: Answer) -> Result<Payload, Self> {
         match answer.result() {
             Some(_) => Ok(answer.into_payload()),

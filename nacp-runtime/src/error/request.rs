@@ -71,6 +71,9 @@ pub enum RequestError {
     /// if no app is online.
     #[error("{0}")]
     Unreachable(Text),
+    /// The client's header function has failed with this message, panicked, or taken 10 s. The request was not sent.
+    #[error("the header function failed: {0}")]
+    HeaderFunction(Text),
 }
 
 /// An error response. It displays as its message, or as its reason code if it has no message.
@@ -105,6 +108,7 @@ impl RequestError {
             | Self::Encode(_)
             | Self::Key
             | Self::Headers
+            | Self::HeaderFunction(_)
             | Self::NoWorker
             | Self::UnknownApp(_)
             | Self::TimedOut
@@ -137,6 +141,7 @@ impl RequestError {
             | Self::Encode(_)
             | Self::Key
             | Self::Headers
+            | Self::HeaderFunction(_)
             | Self::NoWorker
             | Self::NotFound(_)
             | Self::Refused(_)
@@ -186,6 +191,10 @@ impl From<Rejection> for RequestError {
             FailureClass::Refused => Self::Refused(rejection),
             FailureClass::Panicked => Self::Panicked(rejection),
             FailureClass::Aborted => Self::Aborted(rejection),
+            // The two sides reach the deadline at almost the same moment, and the error must not depend on which is first.
+            FailureClass::Failed if rejection.is_of_kind(Failure::DEADLINE_EXCEEDED) => {
+                Self::TimedOut
+            }
             FailureClass::Failed | _ => Self::Failed(rejection),
         }
     }
@@ -198,6 +207,11 @@ impl Rejection {
             why: answer.why().map(Text::new),
             payload: answer.into_payload(),
         }
+    }
+
+    fn is_of_kind(&self, kind: &str) -> bool {
+        self.failure()
+            .is_some_and(|it| it.kind.as_deref() == Some(kind))
     }
 
     fn failure(&self) -> Option<Failure> {

@@ -95,6 +95,7 @@ impl Worker {
         if !access::may_start_unkeyed(io, &request.from, &job.name) {
             return Err(failure::forbidden());
         }
+        job.is_cancellable = self.slots.asks_for_abort(&job.name, opening.is_some());
         if let Some(opening) = opening {
             job.detail().opening = Some(Box::new(opening));
         }

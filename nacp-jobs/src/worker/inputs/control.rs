@@ -1,12 +1,12 @@
 //! Signals, cancelled requests, and the operator's view of jobs (specification, 15.6).
 
-use nacp_link::{Answer, JobAction, RunningId, Undelivered};
-use nacp_proto::{AppId, Payload, Signal, Text};
+use nacp_link::{Answer, JobAction, Reason, RunningId, Settlement, Undelivered};
+use nacp_proto::{AppId, Outcome, Payload, Signal, Text};
 
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::ids::{JobId, RunId};
-use crate::io::{Io, Timer};
+use crate::ids::{JobId, ReaderId, RunId};
+use crate::io::{Io, Purpose, Timer};
 use crate::mailbox::{Interrupted, Mailbox};
 use crate::owner::access;
 use crate::owner::controls::{Operator, PendingControl};
@@ -14,6 +14,7 @@ use crate::record::Field;
 use crate::status::JobInfo;
 use crate::wire::Control;
 use crate::worker::Worker;
+use crate::worker::job::Job;
 use crate::worker::state::{Input, State};
 
 impl Worker {
@@ -64,21 +65,69 @@ impl Worker {
 
     /// A job without a key ends with its request.
     fn cancel_unkeyed(&mut self, io: &mut Io, id: JobId, reason: Undelivered) {
-        let Some(job) = self.jobs.get(id).filter(|job| job.key.is_none()) else {
-            return;
-        };
-        if let Some(run) = job.run() {
-            let reason = Interrupted::Cancelled(reason);
+        if self.jobs.get(id).is_some_and(|job| job.key.is_none()) {
+            self.interrupt_and_discard(io, id, Interrupted::Cancelled(reason));
+        }
+    }
+
+    fn interrupt_and_discard(&mut self, io: &mut Io, id: JobId, reason: Interrupted) {
+        if let Some(run) = self.jobs.get(id).and_then(Job::run) {
             self.runs
                 .interrupt(io, run, reason, &mut self.jobs, &mut self.readers);
         }
         self.apply(io, id, Input::Discard);
     }
 
+    /// Responds to a job without a key at once, and stops its handler.
+    pub(super) fn cut_short(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        reason: Interrupted,
+        answer: Answer,
+    ) {
+        for reader in self.readers.ids(id) {
+            let token = io.token(Purpose::OptionalResponse);
+            self.readers
+                .dismiss(io, reader, answer.clone(), Some(token));
+        }
+        self.interrupt_and_discard(io, id, reason);
+    }
+
+    pub(crate) fn expire_run(&mut self, io: &mut Io, run: RunId) {
+        if let Some((id, _)) = self.runs.job_of(run, &mut self.jobs) {
+            self.abort(io, id);
+            self.cut_short(io, id, Interrupted::Aborted, Failure::deadline_exceeded());
+        }
+    }
+
     pub(crate) fn abort_run(&mut self, io: &mut Io, run: RunId) {
-        if let Some((id, job)) = self.runs.job_of(run, &mut self.jobs) {
-            let from = job.header.from.clone();
+        if let Some((id, _)) = self.runs.job_of(run, &mut self.jobs) {
+            self.abort(io, id);
+        }
+    }
+
+    /// Aborts a job as its caller would.
+    fn abort(&mut self, io: &mut Io, id: JobId) {
+        if let Some(from) = self.jobs.get(id).map(|job| job.header.from.clone()) {
             self.signal(io, id, &from, Signal::Abort);
+        }
+    }
+
+    pub(crate) fn handle_status_settled(
+        &mut self,
+        io: &mut Io,
+        reader: ReaderId,
+        settlement: &Settlement,
+    ) {
+        self.readers.handle_status_settled(io, reader, settlement);
+        // The caller has withdrawn its request before it could learn that it should abort the job.
+        if let Settlement::Answered(answered) = settlement
+            && matches!(&answered.response.outcome, Outcome::NotOk { why: Some(why) } if *why == Reason::HasNoConsumer.as_str())
+            && let Some(id) = self.readers.job_of(reader)
+            && self.jobs.get(id).is_some_and(|job| job.is_cancellable)
+        {
+            self.abort(io, id);
         }
     }
 

@@ -44,6 +44,10 @@ impl Worker {
         self.slots.set_streaming(handler, streaming);
     }
 
+    pub(crate) fn set_cancellable(&mut self, handler: HandlerId) {
+        self.slots.set_cancellable(handler);
+    }
+
     pub(crate) fn streaming(&self, handler: HandlerId) -> Option<Streaming> {
         self.slots.streaming(handler)
     }

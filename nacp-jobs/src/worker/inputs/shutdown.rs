@@ -1,8 +1,10 @@
 //! What becomes of the jobs when the worker shuts down.
 
-use nacp_link::Token;
+use nacp_link::{Token, Undelivered};
 
+use crate::failure;
 use crate::io::Io;
+use crate::mailbox::Interrupted;
 use crate::worker::Worker;
 use crate::worker::job::Job;
 use crate::worker::lifecycle::shutting_down;
@@ -24,13 +26,21 @@ impl Worker {
         self.stop_accepting(io);
     }
 
-    /// Starts no more jobs, and refuses those that have neither started nor been stored.
+    /// Starts no more jobs, refuses those that have neither started nor been stored, and ends the watches.
     pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
         self.close();
         let is_refused =
             |job: &Job| !self.store.holds(job) && matches!(job.state, State::Queued | State::Held);
         for id in self.jobs.select(&is_refused) {
             self.discard(io, id, shutting_down());
+        }
+        let reason = Interrupted::Cancelled(Undelivered::Terminated);
+        // One that is aborted is about to end for good.
+        for id in self
+            .jobs
+            .select(&|job| self.slots.is_watch(job) && !job.is_aborted())
+        {
+            self.cut_short(io, id, reason, failure::watch_drained());
         }
     }
 

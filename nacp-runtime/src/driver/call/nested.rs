@@ -90,7 +90,7 @@ impl Nesting {
         let has_left = self.has_max_away && call.inbox.status.lock().is_unanswered;
         if !self.is_job {
             cancel(&call, reason(parent));
-        } else if has_expired || has_left || is_abandoned(parent) {
+        } else if has_expired || has_left || parent.is_abandoned() {
             abort(&call).await;
         }
     }
@@ -127,7 +127,7 @@ impl fmt::Debug for Parent {
 
 /// Returns the time until the parent's deadline, or fails if it has been abandoned.
 pub(crate) fn time_left(parent: &Invocation) -> Result<Option<Duration>, Undelivered> {
-    if is_abandoned(parent) {
+    if parent.is_abandoned() {
         return Err(reason(parent));
     }
     Ok(parent
@@ -157,12 +157,8 @@ fn abandoned(parent: Invocation) -> BoxFuture<'static, Undelivered> {
     })
 }
 
-fn is_abandoned(parent: &Invocation) -> bool {
-    parent.run.is_abandoned() || parent.interruption().is_some()
-}
-
 fn reason(parent: &Invocation) -> Undelivered {
-    if parent.deadline().is_some_and(|deadline| deadline <= now()) {
+    if parent.has_expired() {
         Undelivered::Timeout
     } else {
         Undelivered::Discarded

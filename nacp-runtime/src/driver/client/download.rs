@@ -1,4 +1,5 @@
 use std::fmt;
+use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 use super::outgoing::Outgoing;
 use super::outgoing_job::OutgoingJob;
 use super::transfer::{Feed, Source, Transfer, feed};
+use crate::mutex::Mutex;
 use crate::{
     CallError, HandlerError, Receiver, RequestError, ServiceError, StreamError, StreamReader,
     request_options,
@@ -20,11 +22,13 @@ use crate::{
 /// The output of a method, as a [`Stream`]. It ends without an error only if the method has succeeded and every item has been read.
 /// Any failure is its last item.
 ///
-/// The request is sent on the first poll. If the method also has input, reading this stream sends it. Dropping the stream aborts the method.
-#[must_use = "requests do nothing unless they are read"]
+/// Call [`start`](Self::start) to send the request, and to let any input flow. Otherwise both happen only as this stream is read.
+///
+/// Dropping it aborts the method. With the option `cancel` that drops the method at once, and otherwise its next `send` fails.
+#[must_use = "requests do nothing unless they are started or read"]
 pub struct Download<T, E = HandlerError> {
     job: OutgoingJob,
-    stage: Stage<T>,
+    stage: Mutex<Stage<T>>,
     error: PhantomData<fn() -> E>,
 }
 
@@ -32,6 +36,8 @@ enum Stage<T> {
     New(Option<Feed>),
     Opening(BoxFuture<'static, Result<(Transfer, StreamReader), RequestError>>),
     Open(Transfer, Receiver<T>),
+    /// The job has failed, perhaps because of an input whose task has yet to say so.
+    Failing(Transfer, RequestError),
     Ended,
 }
 
@@ -43,7 +49,7 @@ impl<T, E> Download<T, E> {
     ) -> Self {
         Self {
             job: outgoing.into(),
-            stage: Stage::New(Some(feed(source))),
+            stage: Mutex::new(Stage::New(Some(feed(source)))),
             error: PhantomData,
         }
     }
@@ -55,7 +61,7 @@ impl<T, E> From<Outgoing> for Download<T, E> {
     fn from(outgoing: Outgoing) -> Self {
         Self {
             job: outgoing.into(),
-            stage: Stage::New(None),
+            stage: Mutex::new(Stage::New(None)),
             error: PhantomData,
         }
     }
@@ -71,28 +77,77 @@ impl<T: DeserializeOwned + 'static, E: ServiceError> Download<T, E> {
         self.next().await.transpose()
     }
 
+    /// Sends the request, and waits until the method has passed the server's middleware and has run until it first waits. So a
+    /// method that begins by subscribing misses nothing that happens after this returns. From then on, a task sends any input.
+    ///
+    /// If this stream has been polled before, or the server is JavaScript or older than 0.2.5, it waits only until the method has a slot.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request or the input does, or if the method fails at once without an item.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future aborts the method.
+    pub async fn start(mut self) -> Result<Self, CallError<E::Value>> {
+        self.job.awaits_start = true;
+        poll_fn(|cx| self.poll_start(cx)).await?;
+        Ok(self)
+    }
+
+    fn poll_start(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamError>> {
+        if let Stage::Open(transfer, output) = ready!(self.poll_opened(cx))? {
+            if output
+                .reader
+                .poll_started(cx)
+                .map_err(StreamError::of)?
+                .is_pending()
+            {
+                return transfer.poll_failure(cx).map(Err);
+            }
+            transfer.spawn();
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    #[inline]
+    fn poll_opened(&mut self, cx: &mut Context<'_>) -> Poll<Result<&mut Stage<T>, StreamError>> {
+        let stage = self.stage.get_mut();
+        if let Stage::New(feed) = stage {
+            *stage = Stage::Opening(Box::pin(Transfer::open(self.job.clone(), feed.take())));
+        }
+        if let Stage::Opening(opening) = stage {
+            let (transfer, reader) = ready!(opening.poll_unpin(cx))?;
+            *stage = Stage::Open(transfer, Receiver::new(reader));
+        }
+        Poll::Ready(Ok(stage))
+    }
+
     fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<T, StreamError>>> {
-        loop {
-            self.stage = match &mut self.stage {
-                Stage::New(feed) => {
-                    Stage::Opening(Box::pin(Transfer::open(self.job.clone(), feed.take())))
-                }
-                Stage::Opening(opening) => {
-                    let (transfer, reader) = ready!(opening.poll_unpin(cx))?;
-                    Stage::Open(transfer, Receiver::new(reader))
-                }
-                Stage::Open(transfer, output) => {
-                    // Both directions are polled each time, so that neither starves the other.
-                    let item = output.poll_next_unpin(cx);
-                    if matches!(item, Poll::Pending | Poll::Ready(Some(Ok(_))))
-                        && let Poll::Ready(error) = transfer.failure.poll_unpin(cx)
-                    {
-                        return Poll::Ready(Some(Err(error)));
-                    }
-                    return item;
-                }
-                Stage::Ended => return Poll::Ready(None),
-            };
+        let stage = ready!(self.poll_opened(cx))?;
+        if let Stage::Open(transfer, output) = stage {
+            match output.poll_next_unpin(cx) {
+                Poll::Ready(Some(Err(StreamError::Job(error)))) => stage.fail(error),
+                last @ Poll::Ready(None | Some(Err(_))) => return last,
+                // Both directions are polled each time, so that neither starves the other.
+                item => match transfer.poll_failure(cx) {
+                    Poll::Ready(error) => return Poll::Ready(Some(Err(error))),
+                    Poll::Pending => return item,
+                },
+            }
+        }
+        let Stage::Failing(transfer, error) = stage else {
+            return Poll::Ready(None);
+        };
+        let cause = ready!(transfer.poll_task(cx));
+        Poll::Ready(Some(Err(cause.unwrap_or_else(|| error.clone().into()))))
+    }
+}
+
+impl<T> Stage<T> {
+    fn fail(&mut self, error: RequestError) {
+        if let Self::Open(transfer, _) = std::mem::replace(self, Self::Ended) {
+            *self = Self::Failing(transfer, error);
         }
     }
 }
@@ -103,7 +158,7 @@ impl<T: DeserializeOwned + 'static, E: ServiceError> Stream for Download<T, E> {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let item = ready!(self.poll_item(cx));
         if !matches!(item, Some(Ok(_))) {
-            self.stage = Stage::Ended;
+            *self.stage.get_mut() = Stage::Ended;
         }
         Poll::Ready(item.map(|item| Ok(item?)))
     }

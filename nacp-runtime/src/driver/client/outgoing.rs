@@ -13,8 +13,11 @@ use nacp_proto::{
 };
 use serde::Serialize;
 
+use super::header_function::call_all;
 use super::route::{Balancer, Route};
 use crate::budget::cooperate_on_error;
+use crate::clock::{now, sleep_until};
+use crate::dialler::supplier;
 use crate::driver::call::nested::{Nesting, time_left, unless_abandoned};
 use crate::driver::{Call, Invocation};
 use crate::{Rejection, RequestError};
@@ -125,12 +128,52 @@ impl Outgoing {
     ///
     /// It keeps the headers of the old one, which win over those of the new one.
     pub fn reroute(&mut self, route: &Arc<Route>) {
-        if !Arc::ptr_eq(&self.route, route) {
+        if Arc::ptr_eq(&self.route, route) {
+            return;
+        }
+        if !self.has_header_function() {
             let own = self.content.headers.take();
             let map = self.over_defaults(own);
             self.content.headers = (!map.is_empty()).then(|| Box::new(map));
-            self.route = Arc::clone(route);
+            return self.route = Arc::clone(route);
         }
+        // The old route's fixed headers must still lose to its functions.
+        let (mut merged, fixed) = (Route::clone(route), self.route.headers.clone());
+        merged.add_header_function(move || std::future::ready(Ok(fixed.clone())));
+        merged
+            .header_functions
+            .extend_from_slice(&self.route.header_functions);
+        self.route = Arc::new(merged);
+    }
+
+    #[inline]
+    pub(super) fn has_header_function(&self) -> bool {
+        !self.route.header_functions.is_empty()
+    }
+
+    /// Adds the headers of the route's functions, and takes their time off the timeout.
+    pub(super) async fn compute_headers(&mut self) -> Result<(), RequestError> {
+        if self.has_header_function() {
+            cooperate_on_error(Box::pin(self.call_header_functions()).await).await?;
+        }
+        Ok(())
+    }
+
+    async fn call_header_functions(&mut self) -> Result<(), RequestError> {
+        let (began, limit) = (now(), self.limit()?);
+        let shorter = limit.filter(|limit| *limit <= supplier::TIMEOUT);
+        let timer = sleep_until(Some(began + shorter.unwrap_or(supplier::TIMEOUT)));
+        let calling = pin!(call_all(&self.route.header_functions));
+        let timed = pin!(self.route.driver.scheduler.until(timer, calling));
+        let mut headers = match unless_abandoned(self.parent.as_ref(), timed).await? {
+            Some(computed) => computed.map_err(RequestError::HeaderFunction)?,
+            None if shorter.is_some() => return Err(RequestError::TimedOut),
+            None => return Err(RequestError::HeaderFunction("it timed out".into())),
+        };
+        headers.extend(*self.content.headers.take().unwrap_or_default());
+        self.content.headers = Some(Box::new(headers));
+        self.timeout = limit.map(|limit| limit.saturating_sub(now() - began));
+        Ok(())
     }
 
     /// Submits it as a job, once `configure` has accepted the submission. Cancelling before that returns sends nothing.
@@ -144,7 +187,10 @@ impl Outgoing {
         &self,
         configure: impl FnOnce(&mut Submission) -> Result<(), RequestError>,
     ) -> Result<Arc<Call>, RequestError> {
-        let request = self.request(RequestKind::Event, self.content.clone());
+        let mut outgoing = self.clone();
+        outgoing.compute_headers().await?;
+        let content = outgoing.content.take();
+        let request = outgoing.request(RequestKind::Event, content);
         let mut submission = self.submission(cooperate_on_error(request).await?);
         cooperate_on_error(configure(&mut submission)).await?;
         let nesting = Nesting::new(self.parent.clone(), &submission);
@@ -172,6 +218,25 @@ impl Outgoing {
         let sending = pin!(driver.submit(submission));
         let sent = unless_abandoned(self.parent.as_ref(), sending).await?;
         sent.map_err(|reason| driver.unanswered(&to, reason))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.content.name
+    }
+
+    /// Returns the app that it names, if that is valid.
+    pub(super) fn destination(&self) -> Option<&AppId> {
+        let to = self.content.to.as_ref().unwrap_or(&self.route.to);
+        to.as_ref().ok().filter(|_| self.route.balancer.is_none())
+    }
+
+    /// Removes the timeout, whether it is its own or the route's.
+    pub(super) fn take_timeout(&mut self) -> Option<Duration> {
+        let default = self.route.timeout;
+        if default.is_some() {
+            Arc::make_mut(&mut self.route).timeout = None;
+        }
+        self.timeout.take().or(default)
     }
 
     pub(super) fn submission(&self, request: Request) -> Submission {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use nacp_link::{Refused, Request};
@@ -12,6 +12,7 @@ use super::outgoing::Outgoing;
 use super::route::{Balancer, BoxedCall};
 use crate::budget::cooperate_on_error;
 use crate::driver::call::nested::unless_abandoned;
+use crate::mutex::Mutex;
 use crate::{QueuedRequest, RequestError};
 
 /// A future that sends an [`Outgoing`] as an ability call on its first poll, and returns the undecoded result.
@@ -27,11 +28,8 @@ pub struct OutgoingCall {
 }
 
 enum Stage {
-    New {
-        keeps_content: bool,
-    },
+    New { keeps_content: bool },
     Queued(QueuedRequest),
-    /// The mutex is never locked: it only makes the call `Sync`.
     Boxed(Mutex<BoxedCall>),
 }
 
@@ -48,6 +46,9 @@ impl OutgoingCall {
     #[inline]
     fn send(&mut self, keeps_content: bool) -> Stage {
         let outgoing = &mut self.outgoing;
+        if outgoing.has_header_function() {
+            return Stage::computing_headers(outgoing);
+        }
         let content = if keeps_content {
             outgoing.content.clone()
         } else {
@@ -85,8 +86,7 @@ impl Future for OutgoingCall {
                     return settled.map(|settlement| driver.result_of(queued.to(), settlement));
                 }
                 Stage::Boxed(ref mut future) => {
-                    let future = future.get_mut().unwrap_or_else(PoisonError::into_inner);
-                    return future.as_mut().poll(cx);
+                    return future.get_mut().as_mut().poll(cx);
                 }
             }
         }
@@ -117,13 +117,30 @@ impl Stage {
     /// Makes a call that watches its parent, or may have to wait for capacity or for a worker.
     #[cold]
     fn waiting(outgoing: &Outgoing, request: &Request) -> Self {
+        Self::Boxed(Mutex::new(Self::call(outgoing, request)))
+    }
+
+    #[cold]
+    fn computing_headers(outgoing: &Outgoing) -> Self {
+        let mut outgoing = outgoing.clone();
+        Self::boxed(async move {
+            outgoing.compute_headers().await?;
+            let content = outgoing.content.take();
+            let request = outgoing.request(RequestKind::Ability, content);
+            cooperate_on_error(request.map(|it| Self::call(&outgoing, &it)))
+                .await?
+                .await
+        })
+    }
+
+    fn call(outgoing: &Outgoing, request: &Request) -> BoxedCall {
         let (driver, request) = (Arc::clone(&outgoing.route.driver), request.clone());
         let parent = outgoing.parent.clone();
         if let Some(Balancer { call, .. }) = outgoing.route.balancer {
             let call = call(&driver, outgoing.submission(request), outgoing.placement);
-            return Self::boxed(async move { unless_abandoned(parent.as_ref(), call).await? });
+            return Box::pin(async move { unless_abandoned(parent.as_ref(), call).await? });
         }
-        Self::boxed(async move {
+        Box::pin(async move {
             let to = request.to.clone();
             let call = pin!(driver.request(request));
             driver.result_of(&to, unless_abandoned(parent.as_ref(), call).await?)

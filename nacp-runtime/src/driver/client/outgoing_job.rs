@@ -39,6 +39,7 @@ pub struct OutgoingJob {
     pub skips_repeats: bool,
     /// How a hub schedules the job. With any, a peer that is not a hub refuses it.
     pub options: Option<Box<JobOptions>>,
+    pub(super) awaits_start: bool,
 }
 
 impl OutgoingJob {
@@ -54,15 +55,21 @@ impl OutgoingJob {
         Ok(nesting.adopt_streams(call))
     }
 
-    /// Queues a request whose route is to any app, which needs no wait.
+    /// Queues a request whose route is to any app, which needs no wait. It is refused if the route has a header function.
     pub fn dispatch(self) -> Result<Arc<Call>, RequestError> {
+        if self.outgoing.has_header_function() {
+            return Err(unsupported(
+                "a header function must be awaited: use `start`",
+            ));
+        }
         let (call, nesting) = self.queue()?;
         Ok(nesting.adopt(call))
     }
 
     /// As [`dispatch`](Self::dispatch), and waits for the result. Cancelling withdraws the request unless it has been transmitted,
     /// or is a job with a parent.
-    pub async fn dispatch_and_wait(self) -> Result<Payload, RequestError> {
+    pub async fn dispatch_and_wait(mut self) -> Result<Payload, RequestError> {
+        self.outgoing.compute_headers().await?;
         let (call, nesting) = cooperate_on_error(self.queue()).await?;
         call.discard_items();
         nesting.result(call).await
@@ -85,6 +92,7 @@ impl OutgoingJob {
         &mut self,
         take: fn(&mut Self) -> Result<Submission, RequestError>,
     ) -> Result<(Call, Nesting), RequestError> {
+        self.outgoing.compute_headers().await?;
         let submission = cooperate_on_error(take(self)).await?;
         let nesting = Nesting::new(self.outgoing.parent.clone(), &submission);
         Ok((self.outgoing.submit(submission).await?, nesting))
@@ -108,6 +116,7 @@ impl OutgoingJob {
         submission.resumes = self.resumes;
         submission.max_away = self.max_away;
         submission.skips_repeats = self.skips_repeats;
+        submission.awaits_start = self.awaits_start;
         submission.options = self.options.take();
         Ok(submission)
     }
@@ -145,6 +154,7 @@ impl From<Outgoing> for OutgoingJob {
             max_away: None,
             skips_repeats: false,
             options: None,
+            awaits_start: false,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Where requests go.
 
 use std::any::Any;
+use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use futures_util::future::BoxFuture;
 use nacp_jobs::{Placement, Submission};
 use nacp_proto::{AppId, AppIdError, Headers, Payload};
 
+use super::header_function::HeaderFunction;
 use crate::RequestError;
 use crate::driver::{Call, Driver};
 
@@ -23,6 +25,7 @@ pub struct Route {
     pub timeout: Option<Duration>,
     /// The headers to which each request adds its own.
     pub headers: Headers,
+    pub(super) header_functions: Vec<HeaderFunction>,
     /// A value that lives as long as the route and its requests, such as the handle that keeps an app running.
     pub guard: Option<Arc<dyn Any + Send + Sync>>,
 }
@@ -55,6 +58,7 @@ impl Route {
             balancer: None,
             timeout: None,
             headers: Headers::new(),
+            header_functions: Vec::new(),
             guard: None,
         }
     }
@@ -68,6 +72,16 @@ impl Route {
             *shared = Arc::downgrade(&route);
             route
         })
+    }
+
+    /// Adds a function that is awaited before each request is sent. Its headers win over the route's, and lose to the request's.
+    ///
+    /// If it fails, panics or takes 10 s, the request fails with [`RequestError::HeaderFunction`].
+    pub fn add_header_function<F>(&mut self, function: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<Headers, Box<dyn Error + Send + Sync>>> + Send + 'static,
+    {
+        self.header_functions.push(HeaderFunction::new(function));
     }
 
     /// Returns the driver that sends the requests.

@@ -3,11 +3,15 @@
 use std::error::Error;
 use std::future::pending;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use nacp_proto::Form;
 use serde::Serialize;
+use tokio::sync::oneshot;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::outgoing_job::OutgoingJob;
 use crate::{Call, RequestError, Sender, StreamError, StreamReader, StreamWriter};
@@ -39,8 +43,17 @@ pub(super) fn feed<T: Serialize + Send + 'static>(source: impl Source<T>) -> Fee
 /// A job with streams. Dropping it aborts the job, since nobody is left to learn its outcome.
 pub(super) struct Transfer {
     pub(super) call: Arc<Call>,
-    /// Drives the input. It completes only with a failure on this side, which the job's response would not explain.
-    pub(super) failure: BoxFuture<'static, StreamError>,
+    input: Input,
+}
+
+/// Drives the input, and yields a failure on this side, which the job's response would not explain.
+enum Input {
+    Polled(BoxFuture<'static, StreamError>),
+    Spawned {
+        failure: oneshot::Receiver<StreamError>,
+        _task: AbortOnDropHandle<()>,
+    },
+    Ended,
 }
 
 impl Transfer {
@@ -61,7 +74,47 @@ impl Transfer {
                 error = send(feed, writer, form) => error,
             }
         });
-        Ok((Self { call, failure }, reader))
+        let input = Input::Polled(failure);
+        Ok((Self { call, input }, reader))
+    }
+
+    /// Leaves the input to a task, so that it flows while nobody polls.
+    pub(super) fn spawn(&mut self) {
+        let Input::Polled(sending) = &mut self.input else {
+            return;
+        };
+        let sending = std::mem::replace(sending, Box::pin(pending()));
+        let ((report, failure), call) = (oneshot::channel(), Arc::clone(&self.call));
+        let scheduler = &self.call.driver().scheduler;
+        let task = async move {
+            tokio::select! {
+                biased;
+                error = sending => {
+                    _ = report.send(error);
+                    call.abort_unawaited();
+                }
+                _ = call.wait_for(|_| false) => {}
+            }
+        };
+        let _task = AbortOnDropHandle::new(scheduler.hand_off(|| scheduler.spawn_boxed(task)));
+        self.input = Input::Spawned { failure, _task };
+    }
+
+    pub(super) fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<StreamError> {
+        if let Input::Polled(sending) = &mut self.input {
+            return sending.poll_unpin(cx);
+        }
+        ready!(self.poll_task(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Waits for the task, if there is one, and returns its failure. It ends with the job at the latest.
+    pub(super) fn poll_task(&mut self, cx: &mut Context<'_>) -> Poll<Option<StreamError>> {
+        let Input::Spawned { failure, .. } = &mut self.input else {
+            return Poll::Ready(None);
+        };
+        let failure = ready!(failure.poll_unpin(cx)).ok();
+        self.input = Input::Ended;
+        Poll::Ready(failure)
     }
 }
 

@@ -1,6 +1,8 @@
 use std::fmt;
+use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
@@ -11,6 +13,7 @@ use serde::de::DeserializeOwned;
 use super::outgoing::Outgoing;
 use super::outgoing_job::OutgoingJob;
 use super::transfer::{Feed, Source, Transfer, feed};
+use crate::mutex::Mutex;
 use crate::{CallError, HandlerError, RequestError, ServiceError, StreamError, request_options};
 
 /// A future that sends a [`Source`] to a method, and returns its result.
@@ -24,8 +27,8 @@ use crate::{CallError, HandlerError, RequestError, ServiceError, StreamError, re
 #[must_use = "requests do nothing unless awaited"]
 pub struct Upload<R, E = HandlerError> {
     job: OutgoingJob,
-    feed: Option<Feed>,
-    running: Option<BoxFuture<'static, Result<Payload, StreamError>>>,
+    feed: Mutex<Option<Feed>>,
+    running: Mutex<Option<BoxFuture<'static, Result<Payload, StreamError>>>>,
     types: PhantomData<fn() -> (R, E)>,
 }
 
@@ -34,8 +37,8 @@ impl<R, E> Upload<R, E> {
     pub fn new<I: Serialize + Send + 'static>(outgoing: Outgoing, source: impl Source<I>) -> Self {
         Self {
             job: outgoing.into(),
-            feed: Some(feed(source)),
-            running: None,
+            feed: Mutex::new(Some(feed(source))),
+            running: Mutex::new(None),
             types: PhantomData,
         }
     }
@@ -48,8 +51,14 @@ impl<R: DeserializeOwned, E: ServiceError> Future for Upload<R, E> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let start = || run(this.job.clone(), this.feed.take());
-        let payload = ready!(this.running.get_or_insert_with(start).as_mut().poll(cx))?;
+        let start = || run(this.job.clone(), this.feed.get_mut().take());
+        let payload = ready!(
+            this.running
+                .get_mut()
+                .get_or_insert_with(start)
+                .as_mut()
+                .poll(cx)
+        )?;
         Poll::Ready(Ok(payload
             .decode_with_path()
             .map_err(RequestError::Decode)?))
@@ -66,10 +75,11 @@ fn run(job: OutgoingJob, feed: Option<Feed>) -> BoxFuture<'static, Result<Payloa
     Box::pin(async {
         let (mut transfer, output) = Transfer::open(job, feed).await?;
         drop(output);
+        let call = Arc::clone(&transfer.call);
         tokio::select! {
             biased;
-            outcome = transfer.call.outcome() => Ok(transfer.call.result_of(outcome)?),
-            error = &mut transfer.failure => Err(error),
+            outcome = call.outcome() => Ok(call.result_of(outcome)?),
+            error = poll_fn(|cx| transfer.poll_failure(cx)) => Err(error),
         }
     })
 }

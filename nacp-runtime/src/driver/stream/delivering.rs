@@ -10,12 +10,23 @@ use crate::driver::handler::{Handler, Wrappable};
 use crate::driver::{Flush, Invocation};
 use crate::pending::streams::Half;
 
-/// Holds a handler's success until its output has ended, so that middleware and metrics see a stream that is cut short.
+/// Reports a handler's start, and holds its success until its output has ended, so that middleware and metrics see a stream that is
+/// cut short.
 pub(in crate::driver) struct Delivering(pub(in crate::driver) Arc<dyn Wrappable>);
 
 impl Handler for Delivering {
     async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
-        let answer = self.0.call_untimed(invocation.clone(), argument).await;
+        let (mut handling, mut is_first) =
+            (self.0.call_untimed(invocation.clone(), argument), true);
+        let answer = poll_fn(|cx| {
+            let polled = handling.as_mut().poll(cx);
+            let has_failed = matches!(&polled, Poll::Ready(answer) if answer.result().is_none());
+            if std::mem::take(&mut is_first) && !has_failed {
+                report_start(&invocation);
+            }
+            polled
+        })
+        .await;
         if answer.result().is_none() {
             return answer;
         }
@@ -26,8 +37,16 @@ impl Handler for Delivering {
     }
 }
 
+fn report_start(invocation: &Invocation) {
+    if let Some(job) = invocation.run.job() {
+        invocation.driver().feed(Flush::Later, |state, now| {
+            state.endpoint.handle_started(now, job.run)
+        });
+    }
+}
+
 fn poll_success(invocation: &Invocation, cx: &Context<'_>) -> Poll<Result<(), Failure>> {
-    let (input, Some(job)) = (&invocation.run.input, invocation.run.job()) else {
+    let Some(job) = invocation.run.job() else {
         return Poll::Ready(Ok(()));
     };
     let key = (StreamOwner::Run(job.run), Half::Delivery);
@@ -38,8 +57,8 @@ fn poll_success(invocation: &Invocation, cx: &Context<'_>) -> Poll<Result<(), Fa
         let replaced = polled.is_pending().then(wait);
         (polled, replaced)
     });
-    if polled.is_pending() && !std::mem::replace(&mut input.lock().is_delivering, true) {
-        input.wake();
+    if polled.is_pending() {
+        invocation.run.set_delivering();
     }
     polled
 }

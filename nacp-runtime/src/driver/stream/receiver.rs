@@ -16,7 +16,7 @@ use crate::StreamError;
 /// Dropping it makes the sender fail. A `Bytes` item is not copied, and may keep about 64 KiB of its neighbours in memory.
 #[derive(Debug)]
 pub struct Receiver<T> {
-    reader: StreamReader,
+    pub(in crate::driver) reader: StreamReader,
     item: PhantomData<fn() -> T>,
 }
 
@@ -59,7 +59,9 @@ impl<T: DeserializeOwned + 'static> Stream for Receiver<T> {
     }
 }
 
-fn decode<T: DeserializeOwned + 'static>(payload: &Payload) -> Result<T, StreamError> {
+pub(in crate::driver) fn decode<T: DeserializeOwned + 'static>(
+    payload: &Payload,
+) -> Result<T, StreamError> {
     // serde can only copy into these.
     let mut item: Option<T> = None;
     if let Some(bytes) = <dyn Any>::downcast_mut(&mut item) {

@@ -78,6 +78,8 @@ impl<T: Serialize + 'static> Sender<T> {
     /// # Errors
     ///
     /// Fails if the source or a [`send`](Self::send) does. The reader then gets the earlier items and an error.
+    ///
+    /// If a service's method fails with `CallError<E>` and the source with an `E` or a `CallError<E>`, `?` keeps that value for the client.
     pub async fn send_from<E: Into<Box<dyn Error + Send + Sync>>>(
         mut self,
         source: impl Stream<Item = Result<T, E>>,

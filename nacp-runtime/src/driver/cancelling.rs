@@ -1,0 +1,57 @@
+//! Drops a handler when nobody waits for it (specification, 8.5).
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use nacp_jobs::Failure;
+use nacp_link::Answer;
+use nacp_proto::Payload;
+
+use super::handler::{Handler, Wrappable};
+use super::invocation::Invocation;
+
+/// It is inside any middleware, which has not asked to be cancelled, and sees an error instead.
+pub(super) struct Cancelling {
+    pub(super) handler: Arc<dyn Wrappable>,
+    pub(super) has_streams: bool,
+}
+
+impl Handler for Cancelling {
+    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
+        let mut handling = self.handler.call_untimed(invocation.clone(), argument);
+        if invocation.key().is_some() {
+            return handling.await;
+        }
+        let mut abandoned: Option<BoxFuture<'_, ()>> = None;
+        let returned = poll_fn(|cx| {
+            if abandoned
+                .as_mut()
+                .is_some_and(|it| it.poll_unpin(cx).is_ready())
+            {
+                return Poll::Ready(None);
+            }
+            match handling.poll_unpin(cx) {
+                // A handler that does not wait needs no timer.
+                Poll::Pending if abandoned.is_none() => abandoned
+                    .insert(Box::pin(invocation.abandoned()))
+                    .poll_unpin(cx)
+                    .map(|()| None),
+                polled => polled.map(Some),
+            }
+        });
+        if let Some(answer) = returned.await {
+            return answer;
+        }
+        // What follows an early response was never waited for. A job with streams cannot send one.
+        if invocation.run.has_responded() && !self.has_streams {
+            handling.await
+        } else if invocation.has_expired() {
+            Failure::deadline_exceeded()
+        } else {
+            Failure::new("the handler was cancelled").failed()
+        }
+    }
+}
