@@ -6,11 +6,12 @@ import { createReadStream } from "node:fs";
 import { PassThrough, Readable } from "node:stream";
 import { test } from "node:test";
 
-import { NApp } from "../nacp.js";
+import { NApp, RequestError } from "../nacp.js";
 import { CANCEL, END, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../src/wire/segment.js";
 import { Wire, WireApp, dialled, made, native, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
 import { collect } from "./network.js";
+import { responseTo } from "./scenario.js";
 
 const MIB = 1 << 20;
 const TAKES_INPUT = { takesInput: true };
@@ -395,6 +396,42 @@ test("17.5.5: a timeout aborts the handler", async () => {
   const read = gate();
   const { link } = await serving((_, { input }) => truncated(input).then(read.open), TAKES_INPUT);
   assert.deepEqual([await truncated(link.stream("work", {}, { input: idle(), timeout: 20 })), await read], [["timeout"], ["aborted"]]);
+});
+
+test("17.5.5: a caller reports `deadline-exceeded` as its own timeout", async () => {
+  const { link, wire, job, request } = await wiredJob({ timeout: 60_000 });
+  const outcomes = [job.response(), link.request("call", {}, { timeout: 60_000 })].map((outcome) => outcome.catch((error) => error));
+  for (const each of [request, await wire.hears(({ meta }) => meta.target === "call")]) {
+    wire.answer(each, { error: "late", kind: "deadline-exceeded" }, { isOk: false, whyNotOk: "processor-failed" });
+  }
+  assert.deepEqual(await Promise.all(outcomes), [new RequestError("timeout"), new RequestError("timeout")]);
+});
+
+test("17.5: leaving a quiet download sends `stop`, and `abort` sends its signal, without waiting for an item", async () => {
+  const { wire, job, request, say } = await wiredJob();
+  say({ flags: WORKER | STOP, data: FIVE });
+  for await (const item of job) if (item === 5) break;
+  assert.equal(parseSegment((await hearsSegment(wire)).payload).flags, STOP);
+  job.abort().catch(() => {});
+  assert.equal((await wire.hears(({ meta }) => meta.kind === "abort")).meta.parentId, request.id);
+});
+
+test("17.2: a caller ignores the flag 32 and the status key `isCancellable`", async () => {
+  const { wire, job, request, say } = await wiredJob();
+  const status = wire.say("request", { meta: { kind: "ability", target: "NApp.state", parentId: request.id }, payload: { isCancellable: true } });
+  assert.deepEqual([(await responseTo(wire, status)).meta.isOk, job.state], [true, { isAccepted: true }]);
+  say({ flags: WORKER | STOP | 32 });
+  say({ flags: WORKER | STOP | 32, data: FIVE });
+  wire.answer(request);
+  assert.deepEqual(await collect(job), [5]);
+});
+
+test("17.2: a worker ignores the flag 32 and the opening's key `awaitsStart`", async () => {
+  const { wire, open } = await wiredWorker((_, { input }) => collect(input));
+  const response = open({ id: 8, awaitsStart: true });
+  assert.equal(parseSegment((await hearsSegment(wire, ({ id }) => id === 8)).payload).flags, WORKER);
+  saySegment(wire, { id: 8, flags: END | 32, data: FIVE });
+  assert.deepEqual((await response).payload, [5]);
 });
 
 test("17.5.6: a waiting read or write is a pause point, and fails after an abort", async () => {

@@ -35,6 +35,9 @@ export const EXPIRED = Object.freeze({ error: "the worker no longer retains the 
 /** The payload of `processor-failed` for an attempt that its hub has stopped. */
 export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeout", kind: "timed-out" });
 
+/** The payload of `processor-failed` for a job with streams that has outlived its caller's timeout. */
+export const DEADLINE_EXCEEDED = Object.freeze({ error: "the caller's timeout has expired", kind: "deadline-exceeded" });
+
 /** The response of a worker that is shutting down. The caller tries another worker. */
 export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the worker is draining", isUnavailable: true } });
 
@@ -97,6 +100,12 @@ export class StreamError extends Error {
     this.name = "StreamError";
     this.kind = kind;
   }
+}
+
+/** Returns the error for a failed response. It must not matter whether the worker or the caller notices a timeout first. */
+export function responseError(reason, payload) {
+  const isTimeout = reason === "processor-failed" && payload?.kind === DEADLINE_EXCEEDED.kind;
+  return isTimeout ? new RequestError("timeout") : new RequestError(reason, payload);
 }
 
 /** Omits the query of the address, since that may be a token and the message is logged. */

@@ -43,6 +43,10 @@ export class Run {
   oncontrol;
   /** @type {(() => void) | undefined} Called when `draining` fires, and so only for a handler that has asked for that signal. */
   ondrain;
+  /** @type {(() => void) | undefined} Called when a job with streams has outlived its caller's timeout. */
+  onoverdue;
+  /** Whether that timeout is what aborted the job. */
+  isOverdue = false;
   /** Whether it is a job without a hub that has not started, and that its caller may therefore send elsewhere. */
   isReturnable = false;
 

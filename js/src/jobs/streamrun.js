@@ -3,14 +3,16 @@
 
 import { onAbort } from "./abandon.js";
 import { Encoded, encode } from "../wire/cbor.js";
-import { StreamError } from "../base/error.js";
+import { DEADLINE_EXCEEDED, StreamError } from "../base/error.js";
 import { Reader } from "../streams/reader.js";
 import { END, RESET } from "../wire/segment.js";
 import { Source, checkSendable, isOutput } from "../streams/source.js";
-import { backgroundTimer } from "../base/timer.js";
+import { MAX_TIMER, backgroundTimer } from "../base/timer.js";
 
 /** Milliseconds before `stop` is sent, so that the caller of a failing handler learns the error instead. */
 const STOP_DELAY = 100;
+/** Milliseconds by which a job may outlive its time limit, so that a caller that is alive times out first. */
+const DEADLINE_MARGIN = 100;
 
 /** @typedef {import("./run.js").Run} Run */
 /** @typedef {{ handler: (argument: unknown, context: Run) => unknown, takesInput: boolean }} Handler */
@@ -25,6 +27,8 @@ export async function runWithStreams(run, { handler, takesInput }, { id, payload
   const streams = opening && new StreamRun(run, run.link.multiplexer.accept(opening, takesInput), takesInput);
   Object.defineProperty(run, "input", { get: () => (takesInput ? streams?.input : refuseInput()) });
   const unwatch = limitDrain(run, streams);
+  // Closed streams wait for no ACK, which a dead caller would never send.
+  run.onoverdue = () => streams?.close();
   try {
     let result = await handler(payload, run);
     if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => sendPart(run, id, item)));
@@ -41,6 +45,27 @@ export async function runWithStreams(run, { handler, takesInput }, { id, payload
     unwatch();
     streams?.close();
   }
+}
+
+/**
+ * Aborts a running or queued job after its time limit, because a caller that has died cannot. Returns the function that cancels this.
+ * @param {Run} run
+ * @param {number} limit In milliseconds.
+ */
+export function enforceLimit(run, limit) {
+  /** @type {ReturnType<typeof setTimeout>} */
+  let timer;
+  const expire = () => {
+    run.isOverdue = !run.signal.aborted;
+    run.stop("aborted", DEADLINE_EXCEEDED.error);
+    run.onoverdue?.();
+  };
+  /** @param {number} left */
+  const wait = (left) => {
+    timer = left > MAX_TIMER ? backgroundTimer(() => wait(left - MAX_TIMER), MAX_TIMER) : backgroundTimer(expire, left);
+  };
+  wait(limit + DEADLINE_MARGIN);
+  return () => clearTimeout(timer);
 }
 
 /**

@@ -2,7 +2,7 @@
 // The messages of this app that await a response from one peer.
 
 import { ABANDON, Notices, onAbort } from "../jobs/abandon.js";
-import { RequestError, isUnavailable } from "../base/error.js";
+import { RequestError, isUnavailable, responseError } from "../base/error.js";
 import { Deadline, backgroundTimer } from "../base/timer.js";
 
 /** @typedef {import("../jobs/job.js").Job} Job */
@@ -158,7 +158,7 @@ export class Calls {
     const isGivenBack = !meta.isOk && isUnavailable(meta.whyNotOk, payload) && givesBack(call, false);
     if (!isGivenBack) call.job?.answered(meta);
     if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
-    else call.reject(new RequestError(meta.whyNotOk ?? "rejected", payload));
+    else call.reject(responseError(meta.whyNotOk ?? "rejected", payload));
   }
 
   /**

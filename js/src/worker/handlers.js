@@ -3,7 +3,7 @@
 import { ABANDON } from "../jobs/abandon.js";
 import { Attempts } from "./attempts.js";
 import { digest } from "./digest.js";
-import { ABORTED, DRAINING, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
+import { ABORTED, DEADLINE_EXCEEDED, DRAINING, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "../base/limits.js";
 import { Listing } from "./listing.js";
@@ -11,7 +11,7 @@ import { allows } from "../base/names.js";
 import { Run, seal } from "../jobs/run.js";
 import { OPEN } from "../wire/segment.js";
 import { Slots } from "./slots.js";
-import { runWithStreams } from "../jobs/streamrun.js";
+import { enforceLimit, runWithStreams } from "../jobs/streamrun.js";
 import { fits, parsePayload } from "../wire/validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
@@ -271,8 +271,9 @@ export class Handlers {
   /** Runs a handler when a slot is free, and passes the final state and the outcome to `answer`. */
   async #work(run, entry, request, answer) {
     const { name, handler, slots, hasStreams } = entry;
-    const { id, payload: argument, size } = request;
+    const { id, payload: argument, size, limit } = request;
     const free = run.link.account.hold(size);
+    const cancelLimit = hasStreams && limit !== undefined ? enforceLimit(run, limit) : undefined;
     let stage = "succeeded";
     this.#unfinished += 1;
     if (run.kind === "event") this.#listing.add(run, { id, name, slots });
@@ -298,9 +299,10 @@ export class Handlers {
     } catch (error) {
       const { aborted, reason } = run.signal;
       stage = reason?.kind === "aborted" ? "aborted" : "failed";
-      answer(aborted ? "aborted" : "failed", failureOf(request, describe(error, run.signal)));
+      answer(aborted ? "aborted" : "failed", failureOf(request, run.isOverdue ? DEADLINE_EXCEEDED : describe(error, run.signal)));
       if (run.key && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
     } finally {
+      cancelLimit?.();
       free();
       slots.release(run);
       this.#listing.end(run, stage);
