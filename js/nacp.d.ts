@@ -124,11 +124,25 @@ export interface StreamOptions<I = unknown> extends RequestOptions {
   input?: StreamSource<I>;
 }
 
+export interface WatchOptions {
+  /** How long to wait for the very first value; unlimited by default. The error's `cause` is the last failure, if any. */
+  timeout?: number;
+  /**
+   * Metadata for the handler, at most 8 KiB. A function is called each time the stream is opened, so it can supply a fresh token. If it
+   * throws, the watch tries again.
+   */
+  headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>);
+  /** Closes the watch. Its reads and loops then throw `signal.reason`. */
+  signal?: AbortSignal;
+}
+
 /** Looks up a property of an API description. */
 type Field<T, K, Otherwise = unknown> = K extends keyof T ? T[K] : Otherwise;
 type Abilities<Api> = Field<Api, "abilities", {}>;
 type Jobs<Api> = Field<Api, "jobs", {}>;
 type Streams<Api> = Field<Api, "streams", {}>;
+type Watches<Api> = Field<Api, "watches", {}>;
+type WatchOf<Spec> = Watch<Field<Spec, "value">>;
 type StreamJobOf<Spec> = StreamJob<Field<Spec, "output">, Field<Spec, "result">, Field<Spec, "progress">>;
 type WithoutArgument<Specs> = { [N in keyof Specs]: "argument" extends keyof Specs[N] ? never : N }[keyof Specs];
 type JobOf<Spec> = Job<Field<Spec, "result">, Field<Spec, "progress">>;
@@ -138,9 +152,10 @@ type CallOf<Spec, O> = "argument" extends keyof Spec ? [argument: Spec["argument
  * A link whose names, arguments and results are checked at compile time. `Api` has the form
  * `{ abilities: { NAME: { argument, result } }, jobs: { NAME: { argument, result, progress, checkpoint } } }`, where every property may
  * be omitted. Jobs with streams go under `streams: { NAME: { argument, input, output, result, progress } }`, with the types of single items.
+ * Watches go under `watches: { NAME: { argument, value } }`.
  * Nothing is checked at run time. `add` and `results` take their types as type arguments instead.
  */
-export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "stream" | "join" | "enqueue" | "status" | "online"> {
+export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "stream" | "watch" | "join" | "enqueue" | "status" | "online"> {
   request<N extends keyof Abilities<Api>>(name: N, ...call: CallOf<Abilities<Api>[N], CallOptions>): Promise<Field<Abilities<Api>[N], "result">>;
   run<N extends keyof Jobs<Api>>(name: N, ...call: CallOf<Jobs<Api>[N], RunOptions>): JobOf<Jobs<Api>[N]>;
   stream<N extends WithoutArgument<Streams<Api>>>(name: N): StreamJobOf<Streams<Api>[N]>;
@@ -149,6 +164,8 @@ export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "stream" 
     argument: Field<Streams<Api>[N], "argument", undefined>,
     options?: StreamOptions<Field<Streams<Api>[N], "input", never>>,
   ): StreamJobOf<Streams<Api>[N]>;
+  watch<N extends WithoutArgument<Watches<Api>>>(name: N): WatchOf<Watches<Api>[N]>;
+  watch<N extends keyof Watches<Api>>(name: N, argument: Field<Watches<Api>[N], "argument", undefined>, options?: WatchOptions): WatchOf<Watches<Api>[N]>;
   join<N extends keyof Jobs<Api>>(name: N, key: string, options?: JoinOptions): JobOf<Jobs<Api>[N]>;
   enqueue<N extends keyof Jobs<Api>>(name: N, argument: Field<Jobs<Api>[N], "argument">, options: EnqueueOptions): Promise<JobRecord>;
   status<N extends keyof Jobs<Api>>(name: N, key: string, options?: Timeout): Promise<JobStatus<Field<Jobs<Api>[N], "progress">> | undefined>;
@@ -524,6 +541,8 @@ export class Link {
    * another stream, the job fails unsent with `processor-rejected` and `payload.isUnavailable`.
    */
   stream<O = any, R = any, P = any>(name: string, argument?: unknown, options?: StreamOptions): StreamJob<O, R, P>;
+  /** Follows a value that a Rust app serves as a watch. It starts at once, and waits for an unreachable peer with or without `forever`. */
+  watch<T = any>(name: string, argument?: unknown, options?: WatchOptions): Watch<T>;
   /** Joins a keyed job, or reads its retained outcome. Never starts a job: an unknown key fails with the kind `not-found`. */
   join<R = any, P = any>(name: string, key: string, options?: JoinOptions): Job<R, P>;
   /** Returns the status of a keyed job without joining it, or `undefined` if the key is unknown. */
@@ -857,6 +876,31 @@ export interface StreamJob<O = any, R = any, P = any> extends Pick<Job, "id" | "
   [Symbol.asyncIterator](): AsyncIterableIterator<O>;
 }
 
+/**
+ * A value of another app. The watch keeps the newest one whether or not it is read, and reopens its stream after an outage or a restart.
+ * `for await` reads like `recv`, but ends normally if the server ends the watch or `close` is called. Leaving the loop closes the watch.
+ */
+export interface Watch<T = any> {
+  readonly name: string;
+  /** The newest value, or `undefined` before the first. Reading it does not affect `recv`, and it remains after the watch has ended. */
+  readonly latest: T | undefined;
+  /** Whether the present stream has had a value and is not paused, and the link is online. It stays true until a silent outage is noticed. */
+  readonly isConnected: boolean;
+  /** The error that has ended the watch or its last attempt, such as that of the `headers` function. The next value clears it. */
+  readonly lastError?: unknown;
+  /** Called in a microtask whenever `isConnected` has changed. */
+  onstate?: (isConnected: boolean) => void;
+  /**
+   * Resolves with the newest value that has not been read, and waits if there is none. Each value goes to one read. After the last, it
+   * rejects with the error that has ended the watch, or with a `StreamError` of the kind `ended` (by the server) or `stopped` (by `close`).
+   * The `signal` rejects only this read, and loses no value.
+   */
+  recv(options?: { signal?: AbortSignal }): Promise<T>;
+  /** Ends the watch, and aborts its job at the server. An unread value remains only in `latest`. */
+  close(): void;
+  [Symbol.asyncIterator](): AsyncIterableIterator<T>;
+}
+
 /** The events of another app. Leaving its loop ends it. */
 export class Subscription<P = any> implements AsyncIterable<{ name: string; payload: P }> {
   private constructor();
@@ -886,7 +930,8 @@ export class StreamError extends Error {
   private constructor();
   /**
    * `reset` (the caller cut the input short), `too-large` (an item exceeds the receiver's `maxMessageBytes`), `undecodable`, `stopped`
-   * (a read after the loop was left), `incomplete` (the source has lost data) or `violation` (the peer broke the protocol).
+   * (a read after the loop was left), `incomplete` (the source has lost data), `violation` (the peer broke the protocol) or `ended`
+   * (the server has ended a watch).
    */
   readonly kind: string;
 }

@@ -13,6 +13,8 @@ import { DeployWorld } from "./simulation/deploy-world.js";
 import { plans } from "./simulation/plan.js";
 import { streamPlans } from "./simulation/stream-plan.js";
 import { StreamWorld } from "./simulation/stream-world.js";
+import { watchPlans } from "./simulation/watch-plan.js";
+import { WatchWorld } from "./simulation/watch-world.js";
 import { World } from "./simulation/world.js";
 
 const { NACP_SIM_SEED, NACP_SIM_SEEDS = 50 } = process.env;
@@ -23,6 +25,7 @@ for (const [subject, arbitrary, Simulation] of [
   ["stream", streamPlans, StreamWorld],
   ["crowd", crowdPlans, CrowdWorld],
   ["deploy", deployPlans, DeployWorld],
+  ["watch", watchPlans, WatchWorld],
 ]) {
   test(`the ${subject} invariants hold for every seed`, async () => {
     const property = fc.asyncProperty(arbitrary, (plan) => new Simulation(plan).run());

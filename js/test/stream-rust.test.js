@@ -113,3 +113,19 @@ test("streams pass a Rust gateway across cuts", async (t) => {
   const job = (await caller.reach("worker")).stream("cat", {}, { input: CHUNKS });
   assert.equal(checksum(await collect(cutting(job, caller.links.get("gateway")))), checksum(CHUNKS));
 });
+
+test("17.9: a watch through a Rust gateway moves to its server's successor", async (t) => {
+  const { target } = await gateway(t);
+  const serve = async (level) => {
+    const app = await member(t, undefined, "control");
+    app.stream("level", () => new ReadableStream({ start: (controller) => controller.enqueue(level) }));
+    await app.connect(target);
+    return app;
+  };
+  const first = await serve(1);
+  const watch = (await (await member(t, target)).reach("control")).watch("level");
+  assert.equal(await watch.recv(), 1);
+  await first.close();
+  await serve(2);
+  assert.deepEqual([await watch.recv(), watch.isConnected], [2, true]);
+});

@@ -90,7 +90,7 @@ export class Job extends Stream {
     super();
     this.#link = link;
     this.#options = options;
-    if (link.isForever) this.#holding = new AbortController();
+    if (link.isForever && !options.isNeverHeld) this.#holding = new AbortController();
     this.#isJoin = name === "NApp.join";
     this.name = this.#isJoin ? argument : name;
     this.#outcome = this.#follow(name, argument).then(

@@ -38,15 +38,15 @@ export class StreamJob {
    * @param {Link} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {import("../../nacp.js").StreamOptions} options
+   * @param {import("../../nacp.js").StreamOptions & { isNeverHeld?: boolean }} options A watch repeats its requests itself.
    */
-  constructor(link, name, argument, { input, timeout, headers }) {
+  constructor(link, name, argument, { input, timeout, headers, isNeverHeld }) {
     this.name = name;
     this.#link = link;
     this.#source = new Source(input === undefined ? missingInput(name) : input);
     const pair = (this.#pair = link.multiplexer.open());
     const refusal = pair.isClosed ? noMemory() : undefined;
-    const options = { timeout, headers, refusal, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
+    const options = { timeout, headers, refusal, isNeverHeld, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
     this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], options);
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
@@ -95,6 +95,20 @@ export class StreamJob {
   [Symbol.asyncIterator]() {
     this.#isObserved = true;
     return this.#output;
+  }
+
+  // A watch uses the following two members.
+
+  /** Whether the streams are open and not paused. A lost session shows here before the output reports it. */
+  get isFlowing() {
+    return !this.#pair.isClosed && !(/** @type {{ isPaused?: boolean }} */ (this.state).isPaused);
+  }
+
+  /** Aborts a job that is never held, and frees its streams without waiting for the worker. */
+  cancel() {
+    // A queued job has no streams yet, so no segment can reach it.
+    if (!this.#pair.isClosed && !this.#pair.hasStarted) this.abort().catch(() => {});
+    this.#pair.fail(new StreamError("stopped", "the caller has cancelled the job"));
   }
 
   /** @param {Source} source */

@@ -29,6 +29,7 @@ import { Subscriptions } from "./subscriptions.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
 import { rejectCooperatively } from "../base/turn.js";
 import { parseMeta, parseUnregister } from "../wire/validation.js";
+import { Watch } from "../jobs/watch.js";
 
 /** Milliseconds in which a connection that is in doubt must answer a heartbeat. */
 const TAKEOVER_PROBE = 2000;
@@ -53,6 +54,8 @@ export class Link extends Queries {
   #currentRequests;
   #graceTimer;
   #outage = new Outage();
+  /** The callbacks of `observe`. Created on first use, because most links have no watches. */
+  #observers;
   #theirs = {};
   /** The last session that another instance of the app has replaced. Its process may be alive, and unaware. */
   #displaced;
@@ -136,6 +139,12 @@ export class Link extends Queries {
   stream(name, argument = {}, options = {}) {
     checkFields("option", options, ["input", "timeout", "headers"]);
     return new StreamJob(this, name, argument, options);
+  }
+
+  /** Follows a value of the app across disconnects and restarts. */
+  watch(name, argument = {}, options = {}) {
+    checkFields("option", options, ["timeout", "headers", "signal"]);
+    return new Watch(this, name, argument, options);
   }
 
   /** Joins a job with a key, or gets its result; starts none. */
@@ -226,6 +235,17 @@ export class Link extends Queries {
   /** A dropped link knows nothing about its peer, so it is neither native nor foreign. */
   get isForeign() {
     return this.state !== "dropped" && !this.isNative;
+  }
+
+  /** Why the link will not be restored, if so. A peer that dials this app again after a drop gets another link. */
+  get finalReason() {
+    return this.#refusal ?? (this.state === "dropped" && !this.#napp.keeps(this) ? "peer-gone" : undefined);
+  }
+
+  /** Calls `observer` whenever `state` or `finalReason` may have changed. Returns the function that cancels this. */
+  observe(observer) {
+    (this.#observers ??= new Set()).add(observer);
+    return () => this.#observers.delete(observer);
   }
 
   /** Like `online`. The signal ends the wait, and frees what it holds. */
@@ -369,6 +389,7 @@ export class Link extends Queries {
     this.#napp.forget(this);
     this.reviewHeld();
     if (this.state === "dropped") this.#subscriptions.endSuspended();
+    this.#notifyObservers();
   }
 
   /** Undoes `giveUp`. */
@@ -644,8 +665,13 @@ export class Link extends Queries {
       this.#subscriptions.resume();
       this.#holder.flush();
     }
+    this.#notifyObservers();
     call(this.onstate, state);
     this.#napp.changed(this);
+  }
+
+  #notifyObservers() {
+    for (const observer of this.#observers ?? []) observer();
   }
 
   #forget() {

@@ -1,0 +1,243 @@
+// @ts-check
+// Follows a value of another app through a series of downloads, and keeps only the newest item (specification, section 17.9).
+
+import { onAbort } from "./abandon.js";
+import { call } from "../base/callback.js";
+import { Encoded } from "../wire/cbor.js";
+import { RequestError, StreamError } from "../base/error.js";
+import { checkFields } from "../base/fields.js";
+import { Reopening } from "./reopening.js";
+import { StreamJob } from "./streamjob.js";
+import { Deadline, MAX_TIMER, Sleeper } from "../base/timer.js";
+import { cooperate, queueTask, rejectCooperatively } from "../base/turn.js";
+
+/**
+ * What a watch needs of its link, beyond what its streams do.
+ * @typedef {object} ObservedLink
+ * @property {string} state
+ * @property {string | undefined} finalReason
+ * @property {Error | undefined} connectionError
+ * @property {(observer: () => void) => () => void} observe
+ */
+
+/** @typedef {import("../../nacp.js").WatchOptions} WatchOptions */
+
+export class Watch {
+  /** @type {unknown} */
+  latest;
+  /** @type {unknown} Why the last attempt failed, until a value arrives. */
+  lastError;
+  /** @type {((isConnected: boolean) => void) | undefined} */
+  onstate;
+  #isUnread = false;
+  #wasConnected = false;
+  /** @type {{ error: unknown, isFailure: boolean } | undefined} `recv` rejects with the error, but a loop throws only a failure. */
+  #end;
+  /** @type {Set<() => void>} The reads that wait for a value, in order. */
+  #readers = new Set();
+  #isWakeScheduled = false;
+  /** @type {((value?: unknown) => void) | undefined} Wakes the attempt that waits for the link. */
+  #wakeAttempt;
+  /** @type {StreamJob | undefined} */
+  #job;
+  #sleeper = new Sleeper();
+  #deadline;
+  #unobserve;
+  #unwatchSignal;
+  #reopening;
+  #link;
+
+  /**
+   * @param {import("./streamjob.js").Link & ObservedLink} link
+   * @param {string} name
+   * @param {unknown} argument
+   * @param {WatchOptions} options
+   */
+  constructor(link, name, argument, { timeout, headers, signal }) {
+    this.name = name;
+    this.#link = link;
+    this.#reopening = new Reopening(typeof headers === "function");
+    this.#unwatchSignal = signal && onAbort(signal, () => this.#abort(signal.reason));
+    this.#unobserve = link.observe(() => this.#handleLinkChange());
+    if (Number.isFinite(timeout)) this.#deadline = new Deadline(() => this.#timeOut(), Math.min(Number(timeout), MAX_TIMER));
+    if (signal?.aborted) this.#abort(signal.reason);
+    this.#handleLinkChange();
+    this.#follow(argument, headers).catch((error) => this.#finish(error, true));
+  }
+
+  get isConnected() {
+    return this.#reopening.hasValue && this.#job?.isFlowing === true && this.#link.state === "online";
+  }
+
+  /** @param {{ signal?: AbortSignal }} options */
+  async recv(options = {}) {
+    checkFields("option", options, ["signal"]);
+    const { done, value } = await this.#next(options.signal);
+    if (done) throw this.#end?.error;
+    return value;
+  }
+
+  close() {
+    this.#isUnread = false;
+    this.#finish(new StreamError("stopped", "the watch has been closed"), false);
+  }
+
+  [Symbol.asyncIterator]() {
+    return {
+      next: () => this.#next(),
+      return: async () => {
+        this.close();
+        return { done: true, value: undefined };
+      },
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+    };
+  }
+
+  /**
+   * @param {AbortSignal} [signal]
+   * @returns {Promise<IteratorResult<unknown>>}
+   */
+  async #next(signal) {
+    while (!this.#isUnread && !this.#end && !signal?.aborted) await this.#changed(signal);
+    if (signal?.aborted) return rejectCooperatively(signal.reason);
+    if (this.#isUnread) {
+      this.#isUnread = false;
+      return { done: false, value: this.latest };
+    }
+    await cooperate();
+    if (this.#end?.isFailure) throw this.#end.error;
+    return { done: true, value: undefined };
+  }
+
+  /**
+   * @param {AbortSignal} [signal]
+   * @returns {Promise<void>}
+   */
+  #changed(signal) {
+    return new Promise((resolve) => {
+      const wake = () => {
+        this.#readers.delete(wake);
+        unwatch?.();
+        resolve();
+      };
+      const unwatch = signal && onAbort(signal, wake);
+      this.#readers.add(wake);
+    });
+  }
+
+  /** Wakes the readers in a later task, so that they get only the last of the values that have arrived together. */
+  #wakeReaders() {
+    if (this.#isWakeScheduled || this.#readers.size === 0) return;
+    this.#isWakeScheduled = true;
+    queueTask(() => {
+      this.#isWakeScheduled = false;
+      for (const wake of this.#readers) wake();
+    });
+  }
+
+  /**
+   * @param {unknown} givenArgument
+   * @param {WatchOptions["headers"]} givenHeaders
+   */
+  async #follow(givenArgument, givenHeaders) {
+    // The caller may change these objects before a later attempt.
+    const argument = new Encoded(givenArgument);
+    const headers = givenHeaders && typeof givenHeaders === "object" ? { ...givenHeaders } : givenHeaders;
+    while (!this.#end) {
+      try {
+        await this.#attempt(argument, headers);
+      } catch (error) {
+        const delay = this.#reopening.handleFailure(error, performance.now(), Math.random());
+        if (this.#end || delay === undefined) throw error;
+        this.lastError = error;
+        this.#job = undefined;
+        this.#reportState();
+        await this.#sleeper.sleep(delay);
+      }
+    }
+  }
+
+  /**
+   * Opens one stream, and drains it. Resolves only once the watch has ended.
+   * @param {Encoded} argument
+   * @param {WatchOptions["headers"]} source
+   */
+  async #attempt(argument, source) {
+    this.#reopening.handleAttempt(performance.now());
+    // The link comes first, so that an outage neither ages a token nor causes calls for new ones.
+    while (!this.#end && this.#link.state !== "online") await new Promise((resolve) => (this.#wakeAttempt = resolve));
+    if (this.#end) return;
+    const headers = typeof source === "function" ? await source() : source;
+    if (this.#end) return;
+    this.#reopening.handleRequest(performance.now());
+    this.#job = new StreamJob(this.#link, this.name, argument, { headers, isNeverHeld: true });
+    this.#job.onstate = () => {
+      this.#reopening.handleStatus(performance.now());
+      this.#reportState();
+    };
+    for await (const value of this.#job) {
+      if (this.#end) return;
+      this.#handleValue(value);
+    }
+    this.#finish(new StreamError("ended", "the server has ended the watch"), false);
+  }
+
+  /** @param {unknown} value */
+  #handleValue(value) {
+    this.latest = value;
+    this.lastError = undefined;
+    this.#isUnread = true;
+    this.#deadline?.cancel();
+    this.#reopening.handleValue();
+    this.#wakeReaders();
+    this.#reportState();
+  }
+
+  #handleLinkChange() {
+    const reason = this.#link.finalReason;
+    // After `disconnect`, a watch ends like a request that was open, and not like a new one.
+    if (reason) return this.#finish(new RequestError(reason === "no-route" ? "peer-gone" : reason), true);
+    this.#wakeAttempt?.();
+    this.#reportState();
+  }
+
+  #reportState() {
+    const { isConnected } = this;
+    if (isConnected === this.#wasConnected) return;
+    this.#wasConnected = isConnected;
+    // Deferred, so that no user code runs while the link changes its state.
+    queueMicrotask(() => call(this.onstate, isConnected));
+  }
+
+  #timeOut() {
+    const cause = this.#link.connectionError ?? this.lastError;
+    this.#finish(Object.assign(new RequestError("timeout"), cause !== undefined && { cause }), true);
+  }
+
+  /** @param {unknown} reason */
+  #abort(reason) {
+    this.#isUnread = false;
+    this.#finish(reason, true);
+  }
+
+  /**
+   * @param {unknown} error
+   * @param {boolean} isFailure
+   */
+  #finish(error, isFailure) {
+    if (this.#end) return;
+    this.#end = { error, isFailure };
+    if (isFailure) this.lastError = error;
+    this.#deadline?.cancel();
+    this.#sleeper.close();
+    this.#unobserve();
+    this.#unwatchSignal?.();
+    this.#job?.cancel();
+    this.#job = undefined;
+    this.#wakeAttempt?.();
+    this.#wakeReaders();
+    this.#reportState();
+  }
+}
