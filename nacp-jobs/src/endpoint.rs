@@ -226,7 +226,8 @@ impl Endpoint {
             .add_handler(&mut self.io, name, limit, Some(slots))
     }
 
-    /// Has a handler's jobs without a key aborted when their caller releases them. Call it directly after adding the handler.
+    /// Has a handler's jobs without a key aborted when their caller releases them, or stops reading their only stream. Call it
+    /// directly after adding the handler.
     pub fn set_cancellable(&mut self, handler: HandlerId) {
         self.worker.set_cancellable(handler);
     }

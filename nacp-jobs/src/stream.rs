@@ -179,7 +179,7 @@ impl Streams {
             self.commands.push_back(command);
             return self.remove(io, owner);
         }
-        if entry.is_unread_watch() {
+        if entry.has_lost_reader() {
             self.commands.push_back(Command::Abort(owner));
         }
         if entry.pair.has_segment() && !entry.has_turn {

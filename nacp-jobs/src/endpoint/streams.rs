@@ -300,8 +300,9 @@ impl Endpoint {
             && let Some(streaming) = self.worker.streaming(start.handler)
         {
             let opening = start.opening.as_deref();
+            let is_cancellable = self.worker.is_cancellable(start.handler);
             self.streams
-                .add_run(&mut self.io, start, streaming, opening);
+                .add_run(&mut self.io, start, streaming, is_cancellable, opening);
             if self.reports_starts && opening.is_some_and(|it| it.awaits_start) {
                 self.streams.set_started(start.run, false);
             }

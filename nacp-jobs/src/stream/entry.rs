@@ -63,6 +63,7 @@ pub(super) struct Serving {
     pub(super) awaits_success: bool,
     pub(super) has_noticed_drain: bool,
     pub(super) is_watch: bool,
+    pub(super) ends_with_reader: bool,
     pub(super) deadline: Alarm,
 }
 
@@ -148,12 +149,12 @@ impl Entry {
         }
     }
 
-    /// Returns whether it is a watch that can send no more. Its handler would notice that only at the next change.
-    pub(super) const fn is_unread_watch(&self) -> bool {
+    /// Returns whether it exists only for an output that has ended. A quiet handler would not notice that.
+    pub(super) const fn has_lost_reader(&self) -> bool {
         matches!(
             self.role,
             Role::Worker(Serving {
-                is_watch: true,
+                ends_with_reader: true,
                 interrupted: None,
                 answer: None,
                 ..

@@ -63,6 +63,7 @@ impl Streams {
         io: &mut Io,
         start: &Start,
         streaming: Streaming,
+        is_cancellable: bool,
         opening: Option<&Opening>,
     ) {
         let (id, credit) = opening.map_or((0, 0), |it| (it.id, it.credit));
@@ -79,6 +80,8 @@ impl Streams {
         let mut serving = Serving {
             parts: opening.is_none().then_some(0),
             is_watch: streaming == Streaming::Watch,
+            ends_with_reader: streaming == Streaming::Watch
+                || (is_cancellable && streaming == Streaming::Output),
             ..Serving::default()
         };
         // A job may have waited for its slot beyond the deadline, and a timer that fires late would pass for a suspended process.

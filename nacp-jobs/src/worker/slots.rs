@@ -89,6 +89,10 @@ impl Slots {
         }
     }
 
+    pub(super) fn is_cancellable(&self, id: HandlerId) -> bool {
+        self.handlers.get(&id).is_some_and(|it| it.is_cancellable)
+    }
+
     /// Returns whether a caller must be asked to abort a job that it drops. It does so unasked if its streams have had no input.
     pub(super) fn asks_for_abort(&self, name: &str, has_streams: bool) -> bool {
         let handler = self

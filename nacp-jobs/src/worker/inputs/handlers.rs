@@ -48,6 +48,10 @@ impl Worker {
         self.slots.set_cancellable(handler);
     }
 
+    pub(crate) fn is_cancellable(&self, handler: HandlerId) -> bool {
+        self.slots.is_cancellable(handler)
+    }
+
     pub(crate) fn streaming(&self, handler: HandlerId) -> Option<Streaming> {
         self.slots.streaming(handler)
     }
