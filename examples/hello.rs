@@ -3,7 +3,7 @@
 
 use nacp::{HandlerError, NApp};
 
-#[nacp::service]
+#[nacp::service(cancel)]
 trait Sums {
     async fn add(&self, a: u32, b: u32) -> Result<u32, HandlerError>;
 }

@@ -10,7 +10,7 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! use nacp::{HandlerError, NApp};
 //!
-//! #[nacp::service] // needs the feature `macros`
+//! #[nacp::service(cancel)] // needs the feature `macros`
 //! trait Greeter {
 //!     async fn greet(&self, name: String) -> Result<String, HandlerError>;
 //! }

@@ -40,6 +40,8 @@ async fn main() -> anyhow::Result<()> {
     let depot = NApp::builder("depot")
         .listen(address)
         .job("rows", rows)
+        // Drops the handler as soon as its reader leaves.
+        .cancel_abandoned()
         .job("double", double)
         .job("store", store)
         // Uploads share one file, so they wait for each other.

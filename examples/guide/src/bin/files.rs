@@ -23,7 +23,7 @@ impl From<StreamError> for FileError {
     }
 }
 
-#[nacp::service]
+#[nacp::service(cancel)]
 trait Files {
     /// Returns the size of a file in bytes.
     async fn size(&self, path: String) -> Result<usize, FileError>;
@@ -90,7 +90,7 @@ async fn copy(address: &str, secret: &str, path: &str) -> anyhow::Result<()> {
     }
     let source = ReaderStream::new(File::open(path).await?);
     println!("wrote {} bytes", files.write(path.into(), source).await?);
-    let mut download = StreamReader::new(files.read(path.into()));
+    let mut download = StreamReader::new(files.read(path.into()).start().await?);
     io::copy(&mut download, &mut io::stdout()).await?;
     app.terminate().await;
     Ok(())

@@ -8,7 +8,7 @@ struct OutOfStock {
     available: u32,
 }
 
-#[nacp::service]
+#[nacp::service(cancel)]
 trait Inventory {
     /// Returns the remaining stock.
     async fn reserve(&self, count: u32) -> Result<u32, OutOfStock>;
