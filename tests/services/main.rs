@@ -2,12 +2,19 @@
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod calls;
+mod cancelling;
+mod churn;
 mod deadlines;
 mod errors;
+mod feed;
+mod headers;
 mod jobs;
 mod layers;
 mod middleware;
 mod options;
+mod shedding;
+mod starting;
 mod streams;
 mod support;
 mod syntax;
+mod watches;
