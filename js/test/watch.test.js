@@ -291,6 +291,7 @@ test("17.9: the header function is called for each opening, also under `forever`
 
 for (const [rule, headers, attempts] of [
   ["is retried after a wait of 1 s, but not twice in a row", () => ({}), [{}, { response: DRAINED }, {}, {}]],
+  ["is retried twice in a row after a wait of 15 s", () => ({}), [{}, { wait: 15_000 }, { wait: 14_000 }]],
   ["is final after a shorter wait", () => ({}), [{ wait: 999 }]],
   ["is final if only the handler was slow", () => ({}), [{ isStarted: true }]],
   ["is final after a value", () => ({}), [{ hasValue: true }]],
@@ -309,6 +310,16 @@ for (const [rule, headers, attempts] of [
     await assert.rejects(collect(watch), { reason: "forbidden" });
   });
 }
+
+test("17.9: a header function that hangs is called again after 10 s", async (t) => {
+  const results = [new Promise(() => {}), {}];
+  const { watch, server, advance } = await watching(t, { headers: () => results.shift() });
+  await advance(9999);
+  assert.equal(server.requests.length, 0);
+  await advance(1);
+  await advance(200);
+  assert.deepEqual([server.requests.length, watch.lastError.message], [1, "the header function timed out"]);
+});
 
 test("17.9: leaving the loop cancels the job, and frees the stream without waiting for the server", async (t) => {
   const { app, watch, server, advance } = await watching(t);
@@ -338,7 +349,7 @@ test("17.9: a watch that is closed during its backoff or its header function lea
   const sources = [assert.fail, () => new Promise((resolve) => (supply = resolve))];
   const watches = sources.map((headers) => link.watch("level", {}, { headers, timeout: 500 }));
   await settled();
-  assert.equal(setTimeout.clock.countTimers(), timers + 3);
+  assert.equal(setTimeout.clock.countTimers(), timers + 4);
   for (const watch of watches) watch.close();
   assert.equal(setTimeout.clock.countTimers(), timers);
   supply({});

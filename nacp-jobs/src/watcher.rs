@@ -16,6 +16,9 @@ const REOPEN: (Duration, Duration) = (Duration::from_millis(100), Duration::from
 /// After so long without a server, a token in a request's headers may have expired.
 const STALE_HEADERS: Duration = Duration::from_secs(1);
 
+/// A wait that slow headers or a slow link cannot explain. It earns a new attempt even directly after another.
+const OUTAGE: Duration = Duration::from_secs(15);
+
 /// The client's side of one watch. It performs no I/O and reads no clock.
 ///
 /// Each *attempt* is a job with streams and without a time limit. The driver submits it, reads all its items, and reports here
@@ -36,7 +39,8 @@ struct Attempt {
     began: Instant,
     state: JobState,
     has_value: bool,
-    has_waited_long: bool,
+    /// The time until it last stopped waiting for its server or its slot.
+    waited: Duration,
 }
 
 impl Attempt {
@@ -45,7 +49,7 @@ impl Attempt {
             began,
             state: JobState::Away,
             has_value: false,
-            has_waited_long: false,
+            waited: Duration::ZERO,
         }
     }
 }
@@ -76,8 +80,9 @@ impl Watcher {
     /// Reports the state of the attempt's job, when it is submitted and after each change.
     pub fn handle_state(&mut self, now: Instant, state: JobState) {
         let attempt = &mut self.attempt;
-        let has_waited = !matches!(attempt.state, JobState::Runs | JobState::Ended);
-        attempt.has_waited_long |= has_waited && now >= after(attempt.began, STALE_HEADERS);
+        if !matches!(attempt.state, JobState::Runs | JobState::Ended) {
+            attempt.waited = now.saturating_duration_since(attempt.began);
+        }
         attempt.state = state;
     }
 
@@ -104,7 +109,7 @@ impl Watcher {
                 ..
             } => {
                 let is_temporary = self.is_temporary(why.as_deref(), payload);
-                self.has_renewed = !is_temporary && !had_renewed && self.had_stale_headers();
+                self.has_renewed = !is_temporary && self.had_stale_headers(had_renewed);
                 is_temporary || self.has_renewed
             }
             Outcome::Unanswered(reason) => is_outage(*reason),
@@ -137,8 +142,9 @@ impl Watcher {
         is_missing || why == Some("limit-reached") || Failure::read(payload).is_temporary()
     }
 
-    const fn had_stale_headers(&self) -> bool {
-        self.renews_headers && self.attempt.has_waited_long && !self.attempt.has_value
+    fn had_stale_headers(&self, had_renewed: bool) -> bool {
+        let limit = if had_renewed { OUTAGE } else { STALE_HEADERS };
+        self.renews_headers && self.attempt.waited >= limit && !self.attempt.has_value
     }
 }
 

@@ -7,6 +7,8 @@ import { RequestError } from "../base/error.js";
 const [FIRST_DELAY, LONGEST_DELAY] = [100, 5000];
 /** Milliseconds after which the token in the headers of a waiting request may have expired. */
 const STALE_AFTER = 1000;
+/** Milliseconds of waiting that a slow link cannot explain. They earn a new attempt even directly after another. */
+const OUTAGE = 15_000;
 
 const TRANSIENT = new Set(["peer-gone", "session-lost", "no-route", "unreachable", "limit-reached"]);
 
@@ -14,7 +16,7 @@ export class Reopening {
   /** Whether a value has arrived in the present attempt. */
   hasValue = false;
   #hasHadValue = false;
-  #hasWaitedLong = false;
+  #waited = 0;
   #isRetryForHeaders = false;
   #maxDelay = FIRST_DELAY;
   #startedAt = 0;
@@ -31,7 +33,8 @@ export class Reopening {
   handleAttempt(now) {
     this.#startedAt = now;
     this.#requestedAt = undefined;
-    this.hasValue = this.#hasWaitedLong = false;
+    this.hasValue = false;
+    this.#waited = 0;
   }
 
   /** @param {number} now */
@@ -44,7 +47,7 @@ export class Reopening {
    * @param {number} now
    */
   handleStatus(now) {
-    this.#hasWaitedLong = now - (this.#requestedAt ?? now) >= STALE_AFTER;
+    this.#waited = now - (this.#requestedAt ?? now);
   }
 
   handleValue() {
@@ -59,8 +62,9 @@ export class Reopening {
    */
   handleFailure(error, now, random) {
     const isTransient = this.#requestedAt === undefined || this.#isTransient(error);
-    const mayBeStale = this.#hasHeaderFunction && this.#hasWaitedLong && !this.hasValue && error instanceof RequestError;
-    this.#isRetryForHeaders = !isTransient && !this.#isRetryForHeaders && mayBeStale;
+    const hasWaitedLong = this.#waited >= (this.#isRetryForHeaders ? OUTAGE : STALE_AFTER);
+    const mayBeStale = this.#hasHeaderFunction && hasWaitedLong && !this.hasValue && error instanceof RequestError;
+    this.#isRetryForHeaders = !isTransient && mayBeStale;
     if (!isTransient && !this.#isRetryForHeaders) return undefined;
     const max = now - this.#startedAt >= LONGEST_DELAY ? FIRST_DELAY : this.#maxDelay;
     this.#maxDelay = Math.min(2 * max, LONGEST_DELAY);

@@ -22,6 +22,9 @@ import { cooperate, queueTask, rejectCooperatively } from "../base/turn.js";
 
 /** @typedef {import("../../nacp.js").WatchOptions} WatchOptions */
 
+/** Milliseconds. A header function that hangs would leave the watch stale. */
+const HEADER_TIMEOUT = 10_000;
+
 export class Watch {
   /** @type {unknown} */
   latest;
@@ -42,6 +45,8 @@ export class Watch {
   #job;
   #sleeper = new Sleeper();
   #deadline;
+  /** @type {Deadline | undefined} */
+  #headerDeadline;
   #unobserve;
   #unwatchSignal;
   #reopening;
@@ -169,7 +174,7 @@ export class Watch {
     // The link comes first, so that an outage neither ages a token nor causes calls for new ones.
     while (!this.#end && this.#link.state !== "online") await new Promise((resolve) => (this.#wakeAttempt = resolve));
     if (this.#end) return;
-    const headers = typeof source === "function" ? await source() : source;
+    const headers = typeof source === "function" ? await this.#computeHeaders(source) : source;
     if (this.#end) return;
     this.#reopening.handleRequest(performance.now());
     this.#job = new StreamJob(this.#link, this.name, argument, { headers, isNeverHeld: true });
@@ -182,6 +187,18 @@ export class Watch {
       this.#handleValue(value);
     }
     this.#finish(new StreamError("ended", "the server has ended the watch"), false);
+  }
+
+  /**
+   * @template T
+   * @param {() => T | PromiseLike<T>} source
+   * @returns {Promise<T>}
+   */
+  #computeHeaders(source) {
+    return new Promise((resolve, reject) => {
+      this.#headerDeadline = new Deadline(() => reject(new Error("the header function timed out")), HEADER_TIMEOUT);
+      Promise.resolve(source()).then(resolve, reject);
+    }).finally(() => this.#headerDeadline?.cancel());
   }
 
   /** @param {unknown} value */
@@ -231,6 +248,7 @@ export class Watch {
     this.#end = { error, isFailure };
     if (isFailure) this.lastError = error;
     this.#deadline?.cancel();
+    this.#headerDeadline?.cancel();
     this.#sleeper.close();
     this.#unobserve();
     this.#unwatchSignal?.();
