@@ -14,8 +14,6 @@ pub(super) struct Request {
     sent_after: Option<usize>,
     /// The same for its start, which happens at most once.
     pub(super) started_after: Option<usize>,
-    /// The same for the last drain before its failure.
-    failed_after: Option<usize>,
     pub(super) outcome: Option<Result<(), String>>,
 }
 
@@ -36,8 +34,6 @@ pub(super) struct Ledger {
     pub(super) open: BTreeSet<usize>,
     /// How often all servers have been replaced at once.
     pub(super) outages: usize,
-    /// The same when the last drain began.
-    drained_after: usize,
 }
 
 impl Ledger {
@@ -68,9 +64,6 @@ impl Ledger {
                 "drained" => Phase::Drained,
                 _ => return None,
             };
-            if phase == Phase::Draining {
-                self.drained_after = self.outages;
-            }
             return self.servers.insert(process, phase).map(drop);
         };
         let id: usize = id.parse().ok()?;
@@ -88,7 +81,6 @@ impl Ledger {
             "succeeded" | "failed" => {
                 let error = words.next();
                 assert!(error.is_some() || request.started_after.is_some(), "{line}");
-                request.failed_after = error.map(|_| self.drained_after);
                 request.outcome = Some(error.map_or(Ok(()), |error| Err(error.to_owned())));
                 self.open.remove(&id);
             }
@@ -109,13 +101,12 @@ impl Ledger {
         failures
     }
 
-    /// Returns the outage and the kind of each request whose server did not exist yet when it was sent. With a server of 0.2.4,
-    /// such a request can still fail at that server's own exit.
+    /// Returns the outage and the kind of each request whose server did not exist yet when it was sent.
     fn crossings(&self) -> impl Iterator<Item = (Option<usize>, &str)> {
         let crossed = self
             .requests
             .iter()
-            .filter(|it| it.sent_after < it.started_after.max(it.failed_after));
+            .filter(|it| it.sent_after < it.started_after);
         crossed.map(|request| (request.sent_after, request.kind))
     }
 
