@@ -31,7 +31,7 @@ use crate::url::Scheme;
 /// assert_eq!(gateways.addresses(), ["one:7420", "two:7420"]);
 /// # Ok::<(), nacp_net::TargetError>(())
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Target {
     app: Option<AppId>,
     /// At least one; the first is dialled next.
@@ -127,6 +127,17 @@ impl Target {
     /// Returns all addresses, in the order in which they are tried.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
+    }
+
+    /// Returns a copy for logs, without the query of any URL, which may contain a token. `Debug` omits queries too, but
+    /// `Display` shows them.
+    #[must_use]
+    pub fn redacted(&self) -> Self {
+        let mut copy = self.clone();
+        for address in &mut copy.addresses {
+            address.truncate(address.find('?').unwrap_or(address.len()));
+        }
+        copy
     }
 
     /// Moves the first `by` addresses to the end, so that the following one is dialled next.
@@ -241,6 +252,18 @@ impl From<SocketAddr> for Target {
 impl From<std::convert::Infallible> for TargetError {
     fn from(never: std::convert::Infallible) -> Self {
         match never {}
+    }
+}
+
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Target");
+        fields.field("app", &self.app);
+        fields.field("addresses", &self.redacted().addresses);
+        #[cfg(feature = "ws")]
+        fields.field("http_headers", &self.http_headers);
+        fields.field("exposes_http_headers", &self.exposes_http_headers);
+        fields.finish()
     }
 }
 

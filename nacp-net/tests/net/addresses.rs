@@ -137,3 +137,16 @@ async fn a_socket_path_can_have_the_full_length() {
         assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
     }
 }
+
+#[test]
+fn only_display_shows_the_queries_of_a_target() {
+    let text = "app@ws://a:1/nacp?token=sesame,b:2,ws://c:3/?sesame?";
+    let target: Target = text.parse().unwrap();
+    assert_eq!(target.to_string(), text);
+    let redacted = target.redacted().to_string();
+    assert_eq!(redacted, "app@ws://a:1/nacp,b:2,ws://c:3/");
+    let debug = format!("{target:?}");
+    let addresses = r#"["ws://a:1/nacp", "b:2", "ws://c:3/"]"#;
+    assert!(debug.contains(addresses), "{debug}");
+    assert!(!debug.contains("sesame"), "{debug}");
+}

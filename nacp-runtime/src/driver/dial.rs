@@ -114,18 +114,10 @@ impl Warnings {
     pub(super) fn warn(&mut self, target: &Target, error: &ConnectError) {
         let text = error.to_string();
         if self.0.len() < MAX_LOGGED && !self.0.contains(&text) {
-            tracing::warn!(target = %loggable(target), %error, "cannot connect yet");
+            tracing::warn!(target = %target.redacted(), %error, "cannot connect yet");
             self.0.push(text);
         }
     }
-}
-
-/// Leaves out the query of each URL, where a token may be.
-fn loggable(target: &Target) -> String {
-    let app = target.app().map(|app| format!("{app}@"));
-    let addresses = target.addresses().iter();
-    let addresses: Vec<_> = addresses.filter_map(|it| it.split('?').next()).collect();
-    app.unwrap_or_default() + &addresses.join(",")
 }
 
 /// Informs the endpoint of a `connect` for as long as it lasts.
@@ -273,6 +265,7 @@ impl Redial {
                     let present = state.dialler.reconnector(&self.app);
                     if present.is_some_and(|it| Arc::ptr_eq(&it.link_changed, &link_changed)) {
                         state.stop_dialling(now, &self.app);
+                        state.pending.watched.end(&self.app);
                     }
                 });
                 return driver.wake_senders();
@@ -405,7 +398,7 @@ pub(super) fn spawn_dial(owner: &Arc<Driver>, dial: DialId, attempt: &Arc<Attemp
             Ok(_) | Err(TransportError::Exposed) => ConnectError::Exposed,
             Err(fault) => ConnectError::Transport(fault),
         };
-        tracing::debug!(target = %loggable(&target), %fault, "dial failed");
+        tracing::debug!(target = %target.redacted(), %fault, "dial failed");
         if let Some(attempt) = attempt.upgrade() {
             attempt.failed(fault);
         }
