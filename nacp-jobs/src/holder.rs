@@ -11,7 +11,6 @@ mod returning;
 mod sending;
 mod terms;
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use hashbrown::HashMap;
@@ -51,6 +50,10 @@ impl HolderInputs for Holder {
 
     fn holds(&self) -> &Holds {
         &self.holds
+    }
+
+    fn holds_mut(&mut self) -> &mut Holds {
+        &mut self.holds
     }
 
     fn name(&mut self, io: &mut Io, hold: HoldId, app: &AppId) {
@@ -170,10 +173,6 @@ impl Holder {
         if let Some(app) = app {
             self.name(io, hold, app);
         }
-    }
-
-    pub(crate) fn set_error(&mut self, io: &Io, hold: HoldId, error: Arc<dyn HoldError>) {
-        self.holds.set_error(&io.node, hold, error);
     }
 
     fn flush(

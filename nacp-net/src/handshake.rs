@@ -76,8 +76,7 @@ impl HandshakeListener {
         }
     }
 
-    fn is_full(&mut self) -> bool {
-        self.pending.retain(|(_, task)| !task.is_finished());
+    const fn is_full(&self) -> bool {
         self.pending.len() >= self.capacity
     }
 
@@ -106,6 +105,15 @@ impl HandshakeListener {
             self.pending.remove(oldest).1.abort();
         }
     }
+}
+
+/// Returns the next connection, or `None` at the end of the pause if there is one.
+async fn accept_or_pause(listener: &TcpListener, until: Option<Instant>) -> Option<Connection> {
+    if let Some(until) = until {
+        sleep_until(until).await;
+        return None;
+    }
+    Some(listener.accept().await)
 }
 
 async fn run(
@@ -144,16 +152,20 @@ impl Listener for HandshakeListener {
                 let delay = self.patience.poll_delay(now.into_std(), is_full);
                 self.paused_until = delay.map(|delay| now + delay);
             }
-            let pause = self.paused_until;
             tokio::select! {
+                // Finished handshakes free their places before a new connection can evict another.
+                biased;
                 Some(done) = self.handshakes.join_next() => {
+                    self.pending.retain(|(_, task)| !task.is_finished());
                     if let Ok(Some(channel)) = done {
                         self.patience.earn();
                         return Some(channel);
                     }
                 }
-                () = sleep_until(pause.unwrap_or_else(Instant::now)), if pause.is_some() => self.paused_until = None,
-                connection = self.listener.accept(), if pause.is_none() => self.begin(connection),
+                next = accept_or_pause(&self.listener, self.paused_until) => match next {
+                    Some(connection) => self.begin(connection),
+                    None => self.paused_until = None,
+                },
             }
         }
     }

@@ -34,7 +34,7 @@ impl Endpoint {
 
     /// Reports why the last attempt to connect to a hold's peer has failed. The error is kept until that peer is online.
     pub fn handle_hold_error(&mut self, hold: HoldId, error: Arc<dyn HoldError>) {
-        self.with_holder(|holder, io| holder.commands().set_error(io, hold, error));
+        self.with_holder(|holder, io| holder.holds_mut().set_error(&io.node, hold, error));
     }
 
     /// Returns why an app is not online: the error of its own hold, or else of the latest one that may be its gateway.

@@ -48,7 +48,7 @@ impl Holds {
     }
 
     /// Ignores the error if the peer has since come online on another connection.
-    pub(super) fn set_error(&mut self, node: &Node, id: HoldId, error: Arc<dyn HoldError>) {
+    pub(crate) fn set_error(&mut self, node: &Node, id: HoldId, error: Arc<dyn HoldError>) {
         if let Some(hold) = self.get_mut(id)
             && hold.app.as_ref().is_none_or(|app| node.here(app).is_none())
         {

@@ -19,6 +19,8 @@ pub(crate) trait HolderInputs: Send + Sync {
 
     fn holds(&self) -> &Holds;
 
+    fn holds_mut(&mut self) -> &mut Holds;
+
     /// Gives a hold the name that its peer has revealed.
     fn name(&mut self, io: &mut Io, hold: HoldId, app: &AppId);
 

@@ -536,11 +536,12 @@ impl Scheduler {
             }
             let is_able =
                 member.presence != Presence::Absent && slots.limit > 0 && !slots.is_refusing;
-            include(&mut entry.able, app, is_able);
+            entry.able.set(app.clone(), is_able);
             if is_able {
                 entry.expected.remove(app);
             }
-            include(&mut entry.healthy, app, is_able && !slots.streak.is_long());
+            let is_healthy = is_able && !slots.streak.is_long();
+            entry.healthy.set(app.clone(), is_healthy);
             if !entry.queue.is_empty() {
                 self.changed.insert((entry.turn, name.clone()));
             }
@@ -574,13 +575,5 @@ impl Scheduler {
         workers
             .filter(|worker| worker.running + worker.slots > 0)
             .collect()
-    }
-}
-
-fn include(set: &mut SortedSet<AppId>, app: &AppId, is_included: bool) {
-    if !is_included {
-        set.remove(app);
-    } else if !set.contains(app) {
-        set.insert(app.clone());
     }
 }

@@ -70,6 +70,15 @@ impl<K: Ord> SortedSet<K> {
         self.0.remove(key).is_some()
     }
 
+    /// Inserts or removes the key.
+    pub(crate) fn set(&mut self, key: K, is_member: bool) {
+        if is_member {
+            self.insert(key);
+        } else {
+            self.remove(&key);
+        }
+    }
+
     pub(crate) fn range(&self, range: impl RangeBounds<K>) -> Keys<'_, K> {
         Keys(self.0.range(range))
     }

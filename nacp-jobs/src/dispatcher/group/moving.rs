@@ -65,7 +65,7 @@ impl Group {
             && let Some(app) = self.tasks.get(&id).and_then(|task| task.worker())
             && let Some(worker) = self.workers.get_mut(app)
         {
-            super::placing::include(&mut self.stranded, id, is_stranded);
+            self.stranded.set(id, is_stranded);
             worker.stranded = if is_stranded {
                 worker.stranded + 1
             } else {

@@ -8,7 +8,6 @@ use super::{Context, Group, hash};
 use crate::effect::Outcome;
 use crate::failure;
 use crate::ids::CallId;
-use crate::sorted::SortedSet;
 
 impl Group {
     /// Makes a task wait at its original place in the order. Its key is looked up again.
@@ -118,17 +117,17 @@ impl Group {
         for (position, enters) in [(before, false), (position, true)] {
             match position {
                 Position::Parked => {}
-                Position::Shared => include(&mut self.shared, id, enters),
-                Position::Joining(app) => include(&mut self.joining, (app, id), enters),
+                Position::Shared => self.shared.set(id, enters),
+                Position::Joining(app) => self.joining.set((app, id), enters),
                 Position::Queued(app) => {
                     if let Some(worker) = self.workers.get_mut(&app) {
-                        include(&mut worker.queue, id, enters);
+                        worker.queue.set(id, enters);
                     }
                 }
                 Position::Remaining(apps) => {
                     for app in &apps {
                         if let Some(worker) = self.workers.get_mut(app) {
-                            include(&mut worker.queue, id, enters);
+                            worker.queue.set(id, enters);
                         }
                     }
                 }
@@ -220,13 +219,5 @@ impl Group {
                 self.fail(cx, id, Outcome::NoWorker);
             }
         }
-    }
-}
-
-pub(super) fn include<T: Ord>(set: &mut SortedSet<T>, value: T, is_included: bool) {
-    if is_included {
-        set.insert(value);
-    } else {
-        set.remove(&value);
     }
 }

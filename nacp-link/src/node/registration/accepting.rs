@@ -253,7 +253,7 @@ impl Node {
                 self.probe_remote(peer, &app, gateway);
             }
         } else {
-            self.accept(peer, &app, native);
+            self.accept(peer, &app);
         }
     }
 
@@ -294,9 +294,11 @@ impl Node {
     }
 
     /// Binds the app, answers its register, and sends what waits for it.
-    fn accept(&mut self, peer: PeerId, app: &AppId, native: Option<Native>) {
-        let applicant = self.peers.get(peer).and_then(|peer| peer.applicant());
-        let terms = applicant.map(|it| it.terms.clone()).unwrap_or_default();
+    fn accept(&mut self, peer: PeerId, app: &AppId) {
+        let Some(applicant) = self.peers.get(peer).and_then(|peer| peer.applicant()) else {
+            return;
+        };
+        let (terms, native) = (applicant.terms.clone(), applicant.register.info.native);
         // First, because after any other cause the requests of the old link may be sent again.
         self.drop_if_other_principal(app, &terms);
         self.drop_if_displaced(app, native);
