@@ -144,6 +144,13 @@ fn no_part_of_the_worker_reaches_the_whole() {
 }
 
 #[test]
+fn the_parts_of_the_hub_and_the_worker_have_private_fields() {
+    let found = parts::with_public_fields(&Crate::read("nacp-jobs"));
+    // It exposes the hub's `Readers`, which is itself a part.
+    assert_eq!(found, ["Callers"]);
+}
+
+#[test]
 fn no_part_of_the_runtime_names_the_driver() {
     assert_none(&["nacp-runtime"], driver::find);
 }

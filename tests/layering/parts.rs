@@ -1,4 +1,4 @@
-//! Finds the parts of a machine that could reach all its other parts.
+//! Finds the parts of a machine that could reach all its other parts, or whose fields the others could reach.
 
 use crate::cycles::origin;
 use crate::source::Crate;
@@ -28,6 +28,38 @@ fn naming(source: &Crate, root: &str, owner: &str, routing: &[&str]) -> Vec<Stri
         })
     });
     found.map(|(at, _)| at.join("::")).collect()
+}
+
+/// Returns the types of the hub's and the worker's fields that have a public field.
+pub(crate) fn with_public_fields(source: &Crate) -> Vec<String> {
+    let of_machine = |(root, owner): (&str, &str)| {
+        let root = vec![root.to_owned()];
+        let words = source.modules[&root].structs[owner].iter();
+        words.filter(move |name| {
+            origin(source, &root, std::slice::from_ref(*name))
+                .and_then(|module| source.modules[&module].structs.get(*name))
+                .is_some_and(|fields| fields.iter().any(|word| word == "pub"))
+        })
+    };
+    let machines = [("hub", "Hub"), ("worker", "Worker")];
+    machines.into_iter().flat_map(of_machine).cloned().collect()
+}
+
+#[test]
+fn a_part_may_have_no_public_field_unlike_a_record() {
+    let source = Crate::parse(
+        "mod hub {
+            use ledger::Ledger;
+            pub struct Hub { ledger: Ledger }
+            mod ledger { pub struct Ledger { pub(super) jobs: u8 } pub struct Job { pub id: u8 } }
+        }
+        mod worker {
+            use parts::{Runs, Slots};
+            pub struct Worker { runs: Runs, slots: Box<Slots> }
+            mod parts { pub struct Runs { next: u8 } pub struct Slots(pub u8); }
+        }",
+    );
+    assert_eq!(with_public_fields(&source), ["Ledger", "Slots"]);
 }
 
 #[test]

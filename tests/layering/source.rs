@@ -25,6 +25,8 @@ pub(crate) struct Module {
     pub(crate) paths: BTreeSet<Path>,
     /// Every identifier after a dot.
     pub(crate) members: BTreeSet<String>,
+    /// The tokens of each struct's fields, if it has no generics.
+    pub(crate) structs: BTreeMap<String, Vec<String>>,
 }
 
 impl Crate {
@@ -106,6 +108,10 @@ impl Crate {
                 module
                     .definitions
                     .extend(is_top_level.then(|| (*name).to_owned()));
+                if let (["struct", ..], [_, _, TokenTree::Group(body), ..]) = (words, tokens) {
+                    let fields = body.stream().into_iter().map(|token| text(&token));
+                    module.structs.insert((*name).to_owned(), fields.collect());
+                }
                 2
             }
             ([".", ".", ..] | ["'", ..], _) => 2,

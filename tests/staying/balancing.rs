@@ -1,8 +1,9 @@
-//! Independent `any` clients, refusals, and the restart of a gateway (specification, 15.5).
+//! Independent `any` clients, refusals, and the restart of a gateway or dispatcher (specification, 15.5).
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nacp::connection::MemoryTransport;
 use nacp::middleware::Incoming;
 use nacp::stream::Sender;
 use nacp::{Builder, HandlerError, JobContext, NApp, Undelivered};
@@ -43,6 +44,8 @@ impl Lab for char {
 #[derive(Default)]
 struct Site {
     network: Arc<Network>,
+    /// Replaces the network, whose dials wait for a listener. These fail, so the reconnect backoff applies.
+    memory: Option<MemoryTransport>,
     /// The server of each request that has reached middleware.
     seen: Arc<Mutex<Vec<char>>>,
 }
@@ -50,9 +53,11 @@ struct Site {
 impl Site {
     fn builder(&self, name: &str) -> Builder {
         let (network, app) = (Arc::clone(&self.network), name.to_owned());
-        NApp::builder(name)
-            .transport(Interface { network, app })
-            .listen(name)
+        let builder = NApp::builder(name).listen(name);
+        match &self.memory {
+            Some(memory) => builder.transport(memory.clone()),
+            None => builder.transport(Interface { network, app }),
+        }
     }
 
     /// Starts a server for each letter. It refuses a request whose header `refuse` has that letter.
@@ -241,6 +246,39 @@ async fn the_restart_of_a_gateway_repeats_no_keyed_job() {
             (10, 10),
             "run {run}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_restart_of_a_dispatcher_that_its_workers_dial_repeats_no_keyed_job() {
+    let submit = |dispatcher: &NApp| {
+        let lab = LabClient::any(dispatcher);
+        // Some finish during the outage.
+        let jobs = (0..10).map(|n| lab.work(7 + 2 * n).key(format!("k{n}")).into_future());
+        tokio::spawn(futures_util::future::try_join_all(jobs))
+    };
+    for run in 0..60 {
+        let site = Site {
+            memory: Some(MemoryTransport::new()),
+            ..Site::default()
+        };
+        let dispatcher = site.builder("x").start().await.unwrap();
+        let workers = site.servers("abcde").await;
+        for worker in &workers {
+            worker.connect("x@x").forever().unwrap();
+        }
+        submit(&dispatcher);
+        sleep(secs(6)).await;
+        assert_eq!(site.take_seen().len(), 10, "run {run}");
+        if run % 2 == 0 {
+            dispatcher.drain(secs(1)).await;
+        } else {
+            dispatcher.terminate_now();
+        }
+        sleep(secs(5)).await;
+        let successor = site.builder("x").start().await.unwrap();
+        submit(&successor).await.unwrap().unwrap();
+        assert_eq!(site.take_seen(), "", "run {run}");
     }
 }
 
