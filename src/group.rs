@@ -65,7 +65,8 @@ impl<R, J> AnyRequest<R, J> {
         self.fail_fast()
     }
 
-    /// Queues the request and returns a handle for its progress, parts, signals and result. Dropping the handle lets it run.
+    /// Queues the request and returns a handle for its progress, parts, signals and result. Dropping the handle lets it run,
+    /// unless it is [cancellable](crate::Handlers::cancel_abandoned).
     ///
     /// Until a worker is chosen, the job exists only in this process, [`Job::id`] is the nil UUID, and the status is
     /// [`Waits`](crate::JobState::Waits) with the position at which it entered the queue. If the app terminates before then,

@@ -129,7 +129,8 @@ impl<J> fmt::Debug for JobRequest<J> {
 /// # }
 /// ```
 ///
-/// Dropping the handle does not abort the job; its items and result are discarded. If the handle is from
+/// Dropping the handle does not abort the job, unless it is [cancellable](crate::Handlers::cancel_abandoned) and has no key.
+/// Its items and result are discarded. If the handle is from
 /// [`join`](crate::NApp::join), or an earlier one for the job was dropped too, its request ends on both sides. Use
 /// [`split`](Self::split) to discard only the items. If the job is refused or may be lost, and the handle is dropped without
 /// that outcome having been read, a warning with its name, key and reason is logged. To handle it instead, wait for

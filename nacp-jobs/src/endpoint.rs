@@ -387,12 +387,14 @@ impl Endpoint {
     pub fn stop_accepting(&mut self, now: Instant) {
         self.touch(now);
         self.worker.stop_accepting(&mut self.io);
+        self.end_aborted_watches();
     }
 
     /// Starts no more jobs, interrupts the stored ones, and refuses the others that are queued.
     pub fn drain(&mut self, now: Instant) {
         self.touch(now);
         self.worker.drain(&mut self.io);
+        self.end_aborted_watches();
     }
 
     /// Settles the token when no handler runs and nothing remains to be written. After termination, only the handlers

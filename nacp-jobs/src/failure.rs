@@ -54,6 +54,8 @@ impl Failure {
     pub const TIMED_OUT: &str = "timed-out";
     /// The handler was stopped at its caller's deadline.
     pub const DEADLINE_EXCEEDED: &str = "deadline-exceeded";
+    /// The server has shed the request, and may take it as soon as it has finished another.
+    pub const OVERLOADED: &str = "overloaded";
 
     /// The peer is not a hub, or is one that cannot schedule jobs or handle batches. Or the request and its job disagree about streams.
     pub const UNSUPPORTED: &str = "unsupported";

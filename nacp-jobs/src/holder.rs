@@ -115,6 +115,10 @@ impl HolderInputs for Holder {
         self.handle_event(io, event, unstarted)
     }
 
+    fn has_due(&self) -> bool {
+        self.queues.has_due()
+    }
+
     fn handle_link(&mut self, io: &mut Io, app: &AppId) {
         self.queues.wake(io, app);
         if self.holds.update(&io.node, app) {

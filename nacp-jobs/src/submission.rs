@@ -30,6 +30,8 @@ pub struct Submission {
     pub options: Option<Box<JobOptions>>,
     /// Whether [`poll_started`](crate::Endpoint::poll_started) waits for the handler itself, and not only for its slot.
     pub awaits_start: bool,
+    /// Whether a job without a key is aborted when it is released, without waiting for its worker to ask for that.
+    pub aborts_on_drop: bool,
     pub(crate) has_streams: bool,
 }
 
@@ -46,6 +48,7 @@ impl Submission {
             among: None,
             options: None,
             awaits_start: false,
+            aborts_on_drop: false,
             has_streams: false,
         }
     }

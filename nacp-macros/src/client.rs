@@ -135,12 +135,14 @@ fn method(service: &Service, method: &Method) -> TokenStream {
         [None, None, Some(progress)] => (quote!(job), quote!(JobCall<#ok, #progress, #error>)),
         [None, None, None] => (quote!(request), quote!(MethodCall<#ok, #error>)),
     };
+    let abort =
+        (service.cancels(method) && send.to_string() == "job").then(|| quote!(.abort_on_drop()));
     let arguments = service.arguments(method, Side::Client);
     quote! {
         #attributes #allowed
         #visibility fn #name(&self, #(#parameters),*) -> #nacp::service::#returned {
             #arguments
-            self.0.#send(#wire_name, &__Arguments { #(#values),* }, #(#input)*)
+            self.0.#send(#wire_name, &__Arguments { #(#values),* }, #(#input)*) #abort
         }
     }
 }

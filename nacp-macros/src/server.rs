@@ -75,10 +75,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
         quote!(ability)
     };
     let describe = summary(attributes).map(|text| quote!(.describe(#name, #text)));
-    let cancel = method
-        .cancels
-        .unwrap_or(service.cancels)
-        .then(|| quote!(.cancel_abandoned()));
+    let cancel = service.cancels(method).then(|| quote!(.cancel_abandoned()));
     let sequential = method.is_sequential.then(|| quote!(.sequential()));
     let at_most = method.at_most.as_ref().map(|runs| quote!(.at_most(#runs)));
     let (conditions, allowed) = (select(attributes, &["cfg"]), method.allowed());
@@ -124,14 +121,12 @@ fn closure(service: &Service, method: &Method) -> TokenStream {
         impl __Unit for () {}
         <#ok as __Unit>::check();
     });
+    let helper = quote!(#nacp::service::source_error);
+    let value = quote!(<#error as #nacp::service::ServiceError>::Value);
     let restore = output.is_some().then(|| quote! {
         .map_err(|__error| {
-            use #nacp::service::source_error::*;
-            restore(
-                __error,
-                Unbox::<<#error as #nacp::service::ServiceError>::Value>::unbox,
-                Unbox::<#nacp::CallError<<#error as #nacp::service::ServiceError>::Value>>::unbox,
-            )
+            use #helper::NotAnError as _;
+            #helper::restore(__error, #helper::Unbox::<#value>::unbox, #helper::Unbox::<#nacp::CallError<#value>>::unbox)
         })
     });
     quote! {

@@ -17,7 +17,7 @@ pub(crate) struct Service {
     pub(crate) methods: Vec<Method>,
     pub(crate) nacp: Path,
     pub(crate) has_schemas: bool,
-    pub(crate) cancels: bool,
+    cancels: bool,
     prefix: String,
 }
 
@@ -87,6 +87,10 @@ impl Service {
         }
         self.methods.push(method);
         Ok(())
+    }
+
+    pub(crate) fn cancels(&self, method: &Method) -> bool {
+        method.cancels.unwrap_or(self.cancels)
     }
 
     /// Defines `__Arguments`, which has a field for each value that the method takes.

@@ -13,6 +13,7 @@ mod error;
 mod events;
 mod executor;
 mod flush;
+mod gate;
 mod hub;
 mod machine;
 mod mutex;

@@ -13,6 +13,7 @@ use nacp_link::{Answer, PolicyValue, Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
 use crate::clock::now;
+use crate::gate::Gate;
 use crate::watched::Watched;
 
 pub(crate) struct Run {
@@ -28,7 +29,7 @@ pub(crate) struct Run {
     is_held: AtomicBool,
     is_slow: AtomicBool,
     wants_yield: AtomicBool,
-    has_passed_middleware: AtomicBool,
+    pub(crate) gate: Gate,
     passes: AtomicU32,
     /// Most ability calls never need it.
     pub(crate) input: LazyLock<Box<Watched<Input>>>,
@@ -131,7 +132,7 @@ impl Run {
             has_responded: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
-            has_passed_middleware: AtomicBool::new(false),
+            gate: Gate::default(),
             passes: AtomicU32::new(0),
             wants_yield: AtomicBool::new(false),
             input: LazyLock::new(Box::default),
@@ -157,7 +158,7 @@ impl Run {
             has_responded: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
-            has_passed_middleware: AtomicBool::new(false),
+            gate: Gate::default(),
             passes: AtomicU32::new(0),
             wants_yield: AtomicBool::new(false),
             input: LazyLock::new(Box::default),
@@ -274,14 +275,6 @@ impl Run {
 
     pub(crate) fn next_pass(&self) -> Pass {
         Pass(self.passes.fetch_add(1, Ordering::Relaxed).wrapping_add(1))
-    }
-
-    pub(crate) fn has_passed_middleware(&self) -> bool {
-        self.has_passed_middleware.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_passed_middleware(&self) {
-        self.has_passed_middleware.store(true, Ordering::Release);
     }
 
     pub(crate) fn has_responded(&self) -> bool {

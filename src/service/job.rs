@@ -31,6 +31,13 @@ impl<R, P, E> JobCall<R, P, E> {
 
     job_options!(balanced, invalid_key_is_final: false);
 
+    /// Aborts the job when its future or its handle is dropped, unless it has a key. If it has not been sent by then, it never is.
+    /// The client of a method with the option `cancel` sets this.
+    pub const fn abort_on_drop(mut self) -> Self {
+        self.job.aborts_on_drop = true;
+        self
+    }
+
     /// Queues the request, and returns the job's handle. If the future is dropped first, nothing is sent.
     ///
     /// # Errors

@@ -212,3 +212,36 @@ async fn nested_requests_end_with_a_cancelled_handler() {
     drop(call);
     assert_eq!(site.running().await, 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_nested_job_is_cancelled_when_its_handler_drops_it() {
+    let (site, _server, _, client) = feed().await;
+    let race = async |client: FeedClient, ctx: AbilityContext, (): ()| {
+        Out::Ok(soon(client.job(DAY).within(&ctx)).await.is_none())
+    };
+    let front = Client::local(Handlers::default().ability("race", (client, race)))
+        .await
+        .unwrap();
+    assert_eq!(
+        front.request::<bool, HandlerError>("race", &()).await,
+        Ok(true)
+    );
+    assert_eq!(site.running().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_is_dropped_while_it_waits_for_a_server_never_starts() {
+    let (site, server, app, named) = feed().await;
+    server.terminate().await;
+    for client in [named, FeedClient::any(&app)] {
+        assert_eq!(soon(client.job(DAY)).await, None);
+    }
+    let starts = site.level.clone();
+    let counting = move |request: Incoming| {
+        starts.send_modify(|n| *n += 1);
+        request.proceed()
+    };
+    let _server = site.server("server").wrap(counting).start().await.unwrap();
+    sleep(secs(10)).await;
+    assert_eq!(*site.level.borrow(), 0);
+}

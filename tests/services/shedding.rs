@@ -1,5 +1,6 @@
 //! Layers that apply only to calls.
 
+use futures_util::future::try_join_all;
 use nacp::RequestError;
 use nacp::middleware::{Incoming, from_call_layer};
 use tokio::time::{Instant, sleep};
@@ -92,4 +93,29 @@ async fn a_rate_limit_works_behind_a_buffer() {
     let began = Instant::now();
     tokio::try_join!(client.call(0), client.call(0), client.call(0)).unwrap();
     assert_eq!(began.elapsed().as_secs(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_reaches_the_handler_after_the_shedding_makes_it_a_failure() {
+    let racing = async |request: Incoming| {
+        let error = request.shed("busy");
+        request.proceed().await?;
+        Err(error)
+    };
+    let (_, _server, _, client) = feed_with(|it| it.wrap(racing)).await;
+    assert_eq!(
+        client.call(0).await.unwrap_err().to_string(),
+        "failed: busy"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn shed_calls_under_forever_keep_the_server_busy() {
+    let layers = ServiceBuilder::new().load_shed().concurrency_limit(4);
+    let (_, _server, _, client) = feed_with(|it| it.wrap(from_call_layer(layers))).await;
+    let began = Instant::now();
+    try_join_all((0..100).map(|_| client.call(1)))
+        .await
+        .unwrap();
+    assert_eq!(began.elapsed().as_secs(), 25);
 }

@@ -9,6 +9,7 @@ use nacp::middleware::Incoming;
 use nacp::service::{Client, Watch};
 use nacp::stream::{StreamError, watched};
 use nacp::{AppId, CallError, HandlerError, Handlers, JobContext, RequestError, Undelivered, Wish};
+use nacp_link::Reason;
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::watch;
@@ -351,4 +352,59 @@ async fn a_sequential_watch_holds_up_the_next_only_until_its_method_returns() {
     for value in &mut watches {
         assert_eq!(soon(value.recv()).await, Some(Ok(7)));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_ends_when_its_app_gives_up_reconnecting() {
+    let (site, server, ..) = feed().await;
+    let app = site.app("once").start().await.unwrap();
+    let mut level = FeedClient::new(&app, app.connect("server@server").await.unwrap()).level();
+    assert_eq!(level.recv().await, Ok(0));
+    server.terminate().await;
+    let _server = site
+        .server("server")
+        .policy_with(async |_| Admission::refuse())
+        .start()
+        .await
+        .unwrap();
+    sleep(secs(30)).await;
+    assert_eq!(
+        soon(level.recv()).await,
+        Some(failed(RequestError::Gone(Undelivered::PeerGone)))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn clones_share_one_stream_and_each_gets_the_values_and_the_end() {
+    let (site, _server, app, client) = feed().await;
+    let mut level = client.level();
+    assert_eq!(level.recv().await, Ok(0));
+    let readers = [level.clone(), level].map(|it| tokio::spawn(it.collect::<Vec<_>>()));
+    assert_eq!(site.running().await, 1);
+    site.level.send_replace(1);
+    sleep(secs(1)).await;
+    app.disconnect("server").await.unwrap();
+    let all = [
+        Ok(0),
+        Ok(1),
+        failed(RequestError::Gone(Undelivered::PeerGone)),
+    ];
+    for (skipped, reader) in readers.into_iter().enumerate() {
+        assert_eq!(reader.await.unwrap(), all[skipped..]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn opening_before_the_connection_and_dropping_reports_no_error() {
+    let site = Site::new();
+    let app = site.dial("client", &["server"]).await;
+    let client = FeedClient::new(&app, "server");
+    let mut level = client.level();
+    assert_eq!(soon(level.recv()).await, None);
+    let server = site.serve("server").await;
+    assert_eq!(level.recv().await, Ok(0));
+    drop((level, client.events().start().await.unwrap()));
+    assert_eq!(site.running().await, 0);
+    assert_eq!(app.totals().count_of(Reason::NoRoute), 0);
+    assert_eq!(server.totals().count_of(Reason::NoEventProcessor), 0);
 }

@@ -261,7 +261,8 @@ impl CallerInputs for Caller {
     }
 
     fn abort_unawaited(&mut self, io: &mut Io, id: CallId) {
-        if let Some(call) = self.calls.get_mut(&id) {
+        // The worker would report a second abort as a signal for no job.
+        if let Some(call) = self.calls.get_mut(&id).filter(|it| it.abort.is_none()) {
             call.abort.get_or_insert_default();
             self.abort(io, id);
         }

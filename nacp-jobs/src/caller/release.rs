@@ -57,28 +57,27 @@ impl Detached {
 impl Caller {
     /// Notes that nobody waits for a call any more. Returns whether that has aborted it.
     pub(crate) fn handle_dropped(&mut self, io: &mut Io, id: CallId) -> bool {
-        if let Some(call) = self.calls.get_mut(&id) {
-            call.is_dropped = true;
-        }
-        self.abort_if_unwanted(io, id)
-    }
-
-    /// Aborts a dropped call whose worker asks for that (specification, 8.5.3). Returns whether it is such a call.
-    pub(super) fn abort_if_unwanted(&mut self, io: &mut Io, id: CallId) -> bool {
-        let is_unwanted = |call: &&mut Box<Call>| {
-            call.is_dropped
-                && call.status.is_cancellable
-                && call.state.has_request()
-                && !call.has_key()
-        };
-        let Some(call) = self.calls.get_mut(&id).filter(is_unwanted) else {
+        let Some(call) = self.calls.get_mut(&id) else {
             return false;
         };
+        call.is_dropped = true;
+        let is_unwanted = call.is_unwanted();
         if call.abort.is_none() {
-            call.abort = Some(Vec::new());
+            self.abort_if_unwanted(io, id);
+        }
+        is_unwanted
+    }
+
+    /// Aborts a dropped call if its submission or its worker asks for that (specification, 8.5.3).
+    ///
+    /// A status repeats the abort: behind a gateway, the request may have arrived after it, or at a new instance.
+    pub(super) fn abort_if_unwanted(&mut self, io: &mut Io, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id).filter(|call| call.is_unwanted())
+            && !call.has_abort_in_order(io)
+        {
+            call.abort.get_or_insert_default();
             self.abort(io, id);
         }
-        true
     }
 
     /// Stops reporting on a call. Its request stays unless it is redundant, and a dispatched or aborted call still reaches a worker.
@@ -162,6 +161,19 @@ impl Caller {
 }
 
 impl Call {
+    fn is_unwanted(&self) -> bool {
+        let is_asked = self.status.is_cancellable && self.state.has_request();
+        let is_chosen = self.submission.aborts_on_drop && self.state != State::Finished;
+        self.is_dropped && (is_asked || is_chosen) && !self.has_key()
+    }
+
+    /// Returns whether an abort is on its way over a direct connection, where it cannot overtake its request.
+    fn has_abort_in_order(&self, io: &Io) -> bool {
+        self.abort.is_some()
+            && !self.signals.is_abort_delivered()
+            && io.node.here(self.worker()).is_some()
+    }
+
     /// Frees the argument of a released call that is never sent again. It may stay queued at a hub for days.
     fn shed_argument(&mut self) {
         if !self.is_dispatched

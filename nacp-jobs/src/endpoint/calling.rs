@@ -123,14 +123,19 @@ impl Endpoint {
         self.caller.get().handle_outcome_read(call);
     }
 
+    /// Reports that the user no longer waits for a call that the driver still follows. That aborts a cancellable job.
+    pub fn handle_dropped(&mut self, now: Instant, call: CallId) {
+        self.touch(now);
+        self.caller.get().handle_dropped(&mut self.io, call);
+    }
+
     /// Stops reporting on a call, and lets its job run. If the job is refused or may be lost, that is logged as a warning.
     ///
     /// A join ends at once, also at the worker. Of the other calls for one job, only the first stays until the job has ended.
     /// A call with streams has both ends dropped, and is reported until it finishes. It is aborted if its input is unused.
     /// So is any job without a key whose handler is [cancellable](Self::set_cancellable).
     pub fn release(&mut self, now: Instant, call: CallId) {
-        self.touch(now);
-        self.caller.get().handle_dropped(&mut self.io, call);
+        self.handle_dropped(now, call);
         if self.streams.has(StreamOwner::Call(call)) {
             self.has_stream_work = true;
             return self.streams.release(&mut self.io, call);

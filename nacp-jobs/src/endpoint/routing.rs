@@ -69,6 +69,7 @@ impl Endpoint {
         {
             // A held call settles again under the same token.
             self.unstarted = None;
+            self.is_dirty |= self.holder.as_ref().is_some_and(|it| it.has_due());
         }
         self.is_dirty |= is_taken;
         is_taken

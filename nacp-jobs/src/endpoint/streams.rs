@@ -180,6 +180,13 @@ impl Endpoint {
         &mut self.streams
     }
 
+    pub(super) fn end_aborted_watches(&mut self) {
+        if let Some(streams) = LazyLock::get_mut(&mut self.streams) {
+            streams.end_aborted_watches();
+            self.has_stream_work = true;
+        }
+    }
+
     /// Adds the opening to a submission with streams.
     pub(super) fn open_call(
         &mut self,

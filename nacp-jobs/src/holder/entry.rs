@@ -8,6 +8,7 @@ use nacp_proto::{AppId, MessageId, Text};
 use super::queues::Queues;
 use super::terms::{Limit, Terms};
 use crate::caller::CallerInputs;
+use crate::failure::Failure;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, Timer};
 
@@ -52,6 +53,12 @@ pub(super) struct Subscription {
 }
 
 impl Entry {
+    #[cold]
+    pub(super) fn is_shed_call(&self) -> bool {
+        matches!((&self.kind, self.refusal.as_deref()), (Kind::Call { .. }, Some(Settlement::Answered(refusal)))
+            if Failure::read(&refusal.response.payload).is(Failure::OVERLOADED))
+    }
+
     pub(super) fn new(io: &mut Io, to: &AppId, kind: Kind, terms: Terms) -> Self {
         Self {
             to: to.clone(),

@@ -57,6 +57,9 @@ pub(crate) trait HolderInputs: Send + Sync {
     /// Looks at an event of the node, and gives subscriptions the driver's ids. Returns `true` if the event is the holder's alone.
     fn intercept(&mut self, io: &mut Io, event: &mut Event, unstarted: Option<Token>) -> bool;
 
+    /// Returns whether it must be advanced.
+    fn has_due(&self) -> bool;
+
     fn handle_link(&mut self, io: &mut Io, app: &AppId);
 
     fn handle_room(&mut self, app: &AppId);

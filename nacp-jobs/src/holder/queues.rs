@@ -98,7 +98,13 @@ impl Queues {
         self.memory += bytes + ENTRY_COST;
         if let Some(delay) = delay {
             queue.delayed.insert(position);
-            if queue.delayed.first() == Some(&position) {
+            // One that is retried early must not postpone the others.
+            let postpones = queue.delayed.len() > 1
+                && queue
+                    .alarm
+                    .deadline()
+                    .is_some_and(|at| at < io.after(delay));
+            if queue.delayed.first() == Some(&position) && !postpones {
                 queue.wake_after(io, app, delay);
             }
         } else {
@@ -125,6 +131,21 @@ impl Queues {
     /// Returns the request that leaves next.
     pub(super) fn first(&self, app: &AppId) -> Option<Token> {
         Some(self.by_app.get(app)?.ready.first()?.1)
+    }
+
+    pub(super) fn first_delayed(&self, app: &AppId) -> Option<Token> {
+        Some(self.by_app.get(app)?.delayed.first()?.1)
+    }
+
+    pub(super) fn end_first_delay(&mut self, app: &AppId) {
+        if let Some(queue) = self.by_app.get_mut(app) {
+            queue.ready.extend(queue.delayed.pop_first());
+            self.due.insert(app.clone());
+        }
+    }
+
+    pub(super) fn has_due(&self) -> bool {
+        !self.due.is_empty()
     }
 
     /// Returns all that is held for an app.

@@ -21,7 +21,15 @@ impl Holder {
                 if unstarted == Some(*token) && is_holdable(settlement) {
                     return self.take_back(io, *token, settlement.clone());
                 }
-                self.entries.remove(token);
+                if let Some(entry) = self.entries.remove(token)
+                    && let Some(oldest) = self.queues.first_delayed(&entry.to)
+                    && self
+                        .entries
+                        .get(&oldest)
+                        .is_some_and(|it| it.is_shed_call())
+                {
+                    self.queues.end_first_delay(&entry.to);
+                }
                 false
             }
             Event::Notified { stream, missed, .. } => {

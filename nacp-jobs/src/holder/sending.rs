@@ -106,7 +106,15 @@ impl Holder {
         if self.queues.first(to).is_some() {
             return Ok(None);
         }
-        match send(io) {
+        // The node would report a route error for what is only a wait.
+        let may_have_route =
+            io.node.has_gateway() || io.node.link_state(to).is_some() || to == io.node.app_id();
+        let sent = if may_have_route {
+            send(io)
+        } else {
+            Err(Undelivered::NoRoute.into())
+        };
+        match sent {
             Err(Refused::Undelivered(Undelivered::NoRoute)) => {
                 self.queues.admit(io, to, terms.bytes).map(|()| None)
             }

@@ -162,6 +162,16 @@ impl Entry {
         ) && self.pair.sent().is_some()
     }
 
+    pub(super) fn is_aborted_watch(&self) -> bool {
+        matches!(&self.role, Role::Worker(it) if it.is_watch) && self.check_aborted().is_err()
+    }
+
+    /// Lets a run end without waiting for its caller.
+    pub(super) fn discard_output(&mut self) {
+        self.pair.end_sending(Err(StreamFailure::Closed));
+        self.pair.disconnect();
+    }
+
     /// Returns how the written stream has ended, if it has.
     pub(super) fn sent(&self) -> Option<Verdict> {
         match self.role {

@@ -17,6 +17,7 @@ use crate::failure::Failure;
 use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::{DRAIN_CHECK, Io, Timer, after};
 use crate::mailbox::Interrupted;
+use crate::sorted::SortedSet;
 use crate::wire::{MAX_NUMBER, Opening};
 
 /// A caller that is still there should see its own timeout first. Releases up to 0.2.4 would report the response as a failure.
@@ -87,6 +88,7 @@ impl Streams {
         // A job may have waited for its slot beyond the deadline, and a timer that fires late would pass for a suspended process.
         let deadline = start
             .deadline
+            .filter(|_| opening.is_some() || is_cancellable)
             .map(|at| after(at, DEADLINE_SLACK).max(io.now));
         io.set(
             &mut serving.deadline,
@@ -112,9 +114,21 @@ impl Streams {
     pub(crate) fn handle_deadline(&mut self, run: RunId) {
         if let Some(entry) = self.entries.change(StreamOwner::Run(run)) {
             entry.handle_interrupted(Interrupted::Aborted);
-            entry.pair.end_sending(Err(StreamFailure::Closed));
-            entry.pair.disconnect();
+            entry.discard_output();
             self.commands.push_back(Command::Expire(run));
+        }
+    }
+
+    /// A drain does not interrupt an aborted watch again, and would wait for the ACKs of its output.
+    pub(crate) fn end_aborted_watches(&mut self) {
+        let all = self.entries.all.iter();
+        let aborted: SortedSet<_> = all
+            .filter_map(|(owner, entry)| entry.is_aborted_watch().then_some(*owner))
+            .collect();
+        for &owner in &aborted {
+            if let Some(entry) = self.entries.change(owner) {
+                entry.discard_output();
+            }
         }
     }
 

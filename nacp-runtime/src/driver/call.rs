@@ -21,7 +21,7 @@ use crate::pending::inbox::{CallStatus, Inbox, Item};
 use crate::pending::waiters::{Completion, delivered};
 use nested::{Parent, unless_abandoned};
 
-/// A submitted job, or a dispatched ability call. Dropping it lets the job run.
+/// A submitted job, or a dispatched ability call. Dropping it lets the job run, unless that is cancellable.
 #[derive(Debug)]
 pub struct Call {
     driver: Arc<Driver>,
@@ -244,6 +244,9 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         self.driver.drive(|state, now| {
+            if self.parent.as_ref().is_some_and(|it| it.defers_release) {
+                return state.endpoint.handle_dropped(now, self.id);
+            }
             if self
                 .parent
                 .as_ref()

@@ -82,20 +82,19 @@ impl Incoming {
         self.chain.kind
     }
 
-    /// Returns an error that refuses the request as unavailable, for a server that is overloaded.
+    /// Returns an error that refuses the request as unavailable, with the kind `overloaded`.
     ///
     /// An `any` client then sends a call or a job to another server, `forever()` sends it again later, and a watch reopens. A stream
-    /// fails with the refusal. For a job with a key it is an ordinary refusal. If a clone of this request has reached the handler, it
-    /// is an ordinary failure, so that the handler does not run twice.
+    /// fails with the refusal. For a job with a key it is an ordinary refusal. If a clone of this request has reached the handler,
+    /// the caller gets an ordinary failure, so that the handler does not run twice.
     #[doc(alias("unavailable", "overloaded"))]
     pub fn shed(&self, error: impl Into<String>) -> HandlerError {
-        if self.invocation.run.has_passed_middleware() {
-            HandlerError::failed(error)
-        } else if self.invocation.key().is_some() {
+        if self.invocation.key().is_some() {
             // It becomes the key's outcome, which a resubmission would only read again.
             HandlerError::rejected(error)
         } else {
-            HandlerError::unavailable(error.into())
+            self.invocation.run.gate.set_shed();
+            HandlerError::overloaded(error.into())
         }
     }
 
@@ -218,10 +217,9 @@ impl Chain {
             return skipped();
         }
         let run = Arc::clone(&invocation.run);
-        if run.has_responded() {
+        if run.has_responded() || !run.gate.enter() {
             return Failure::new("the handler has already responded").failed();
         }
-        run.set_passed_middleware();
         let mut handling =
             AssertUnwindSafe(self.handler.call_untimed(invocation, argument)).catch_unwind();
         // Middleware may have moved the request to another task.
@@ -251,7 +249,7 @@ impl Chain {
 
 impl Handler for Arc<Chain> {
     async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
-        let streaming = self.has_streams().then(|| Arc::clone(&invocation.run));
+        let run = Arc::clone(&invocation.run);
         let request = Incoming {
             invocation,
             argument,
@@ -260,10 +258,14 @@ impl Handler for Arc<Chain> {
         };
         let result = match request.run_next().await {
             Ok(result) => result,
+            Err(error) if run.gate.close_if_shed() => return error.after_start().into_answer(),
             Err(error) => return error.into_answer(),
         };
         // A success tells the caller that the streams are complete.
-        match streaming.map(|run| run.input.lock().middleware().stream_outcome.clone()) {
+        match self
+            .has_streams()
+            .then(|| run.input.lock().middleware().stream_outcome.clone())
+        {
             Some(None) => {
                 Failure::new("middleware answered in place of a handler with streams").failed()
             }

@@ -61,11 +61,19 @@ impl HandlerError {
         }
     }
 
-    pub(crate) fn unavailable(error: String) -> Self {
-        let mut failure = Failure::new(error);
+    pub(crate) fn overloaded(error: String) -> Self {
+        let mut failure = Failure::new(error).of_kind(Failure::OVERLOADED);
         failure.is_unavailable = true;
         Self {
             answer: failure.rejected(),
+        }
+    }
+
+    /// Turns a refusal as unavailable into a failure, which no caller takes elsewhere.
+    pub(crate) fn after_start(self) -> Self {
+        match self.answer.payload().decode::<Failure>() {
+            Ok(failure) if failure.is_unavailable => Self::failed(failure.error),
+            _ => self,
         }
     }
 

@@ -48,6 +48,21 @@ pub enum StreamError {
 }
 
 impl StreamError {
+    /// Returns a copy, in which a source's error is only its text.
+    pub(crate) fn duplicate(&self) -> Self {
+        match self {
+            Self::Job(error) => Self::Job(error.clone()),
+            Self::Interrupted(cause) => Self::Interrupted(*cause),
+            Self::Closed => Self::Closed,
+            Self::Reset => Self::Reset,
+            Self::Source(error) => Self::Source(error.to_string().into()),
+            &Self::TooLarge { bytes, limit } => Self::TooLarge { bytes, limit },
+            Self::Encode(error) => Self::Encode(error.clone()),
+            Self::Decode(error) => Self::Decode(error.clone()),
+            Self::Protocol(rule) => Self::Protocol(rule),
+        }
+    }
+
     #[cold]
     pub(crate) fn of(failure: StreamFailure) -> Self {
         match failure {

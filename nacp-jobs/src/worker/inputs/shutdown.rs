@@ -35,12 +35,13 @@ impl Worker {
             self.discard(io, id, shutting_down());
         }
         let reason = Interrupted::Cancelled(Undelivered::Terminated);
-        // One that is aborted is about to end for good.
-        for id in self
-            .jobs
-            .select(&|job| self.slots.is_watch(job) && !job.is_aborted())
-        {
-            self.cut_short(io, id, reason, failure::watch_drained());
+        for id in self.jobs.select(&|job| self.slots.is_watch(job)) {
+            // An aborted watch must not be reopened.
+            let answer = match self.jobs.get(id).is_some_and(Job::is_aborted) {
+                true => failure::aborted(),
+                false => failure::watch_drained(),
+            };
+            self.cut_short(io, id, reason, answer);
         }
     }
 

@@ -39,13 +39,22 @@ impl Nesting {
 
     /// Makes both the work and the handle's waits end with the parent.
     pub(crate) fn adopt(self, mut call: Call) -> Arc<Call> {
+        if self.is_job && call.key.is_none() {
+            return self.supervise_apart(call, true);
+        }
         call.parent = self.parent.as_ref().map(Parent::new);
         self.supervise(call)
     }
 
-    /// As [`adopt`](Self::adopt). Dropping the handle must still release the streams, so the supervisor gets one of its own.
-    pub(crate) fn adopt_streams(self, mut call: Call) -> Arc<Call> {
+    /// As [`adopt`](Self::adopt). Dropping the handle must still release the streams.
+    pub(crate) fn adopt_streams(self, call: Call) -> Arc<Call> {
+        self.supervise_apart(call, false)
+    }
+
+    /// Gives the supervisor a handle of its own, so that the drop of the user's is noticed.
+    fn supervise_apart(self, mut call: Call, defers_release: bool) -> Arc<Call> {
         if let Some(mut parent) = self.parent.as_ref().map(Parent::new) {
+            parent.defers_release = defers_release;
             parent.supervised = Some(self.supervise(Call {
                 driver: Arc::clone(&call.driver),
                 inbox: Arc::clone(&call.inbox),
@@ -101,6 +110,8 @@ pub(super) struct Parent {
     pub(super) invocation: Invocation,
     /// The supervisor's own handle, which still needs the inbox after this one is dropped.
     pub(super) supervised: Option<Arc<Call>>,
+    /// Whether only that handle releases the call, after which the endpoint would not report the end of the job.
+    pub(super) defers_release: bool,
     abandoned: Mutex<MaybeDone<BoxFuture<'static, Undelivered>>>,
 }
 
@@ -109,6 +120,7 @@ impl Parent {
         Box::new(Self {
             invocation: invocation.clone(),
             supervised: None,
+            defers_release: false,
             abandoned: Mutex::new(maybe_done(abandoned(invocation.clone()))),
         })
     }

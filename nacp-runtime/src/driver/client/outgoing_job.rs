@@ -39,6 +39,8 @@ pub struct OutgoingJob {
     pub skips_repeats: bool,
     /// How a hub schedules the job. With any, a peer that is not a hub refuses it.
     pub options: Option<Box<JobOptions>>,
+    /// Whether dropping the handle aborts a job without a key.
+    pub aborts_on_drop: bool,
     pub(super) awaits_start: bool,
 }
 
@@ -116,6 +118,7 @@ impl OutgoingJob {
         submission.resumes = self.resumes;
         submission.max_away = self.max_away;
         submission.skips_repeats = self.skips_repeats;
+        submission.aborts_on_drop = self.aborts_on_drop;
         submission.awaits_start = self.awaits_start;
         submission.options = self.options.take();
         Ok(submission)
@@ -154,6 +157,7 @@ impl From<Outgoing> for OutgoingJob {
             max_away: None,
             skips_repeats: false,
             options: None,
+            aborts_on_drop: false,
             awaits_start: false,
         }
     }

@@ -17,21 +17,23 @@ use super::outgoing::Outgoing;
 use super::outgoing_job::OutgoingJob;
 use crate::budget::poll_cooperate;
 use crate::{CallError, HandlerError, ServiceError, StreamError, request_options};
-use slot::Slot;
+use slot::Reader;
 
 /// Follows a value of a server. Once the server is reachable, it ends up with the newest value, also after an outage, a crash or a
 /// deploy.
 ///
 /// It opens at the first call of [`recv`](Self::recv), [`latest`](Self::latest) or [`is_connected`](Self::is_connected), or at its
-/// first poll; an option that is set later has no effect. From then on a task keeps it current, whether or not it is read. Dropping
-/// it ends the watch at both sides.
+/// first poll; an option that is set later has no effect. From then on a task keeps it current, whether or not it is read.
+///
+/// Clones share one stream, with the options of the first that is used. Each begins with the latest value. Dropping the last ends the
+/// watch at both sides.
 ///
 /// As a [`Stream`] it yields what `recv` returns, and ends in place of [`StreamError::Closed`].
 #[must_use = "a watch does nothing until it is first used"]
 pub struct Watch<T, E = HandlerError> {
     job: OutgoingJob,
-    slot: Arc<Slot<T>>,
-    task: OnceLock<AbortOnDropHandle<()>>,
+    reader: Reader<T>,
+    task: Arc<OnceLock<AbortOnDropHandle<()>>>,
     has_yielded: bool,
     error: PhantomData<fn() -> E>,
 }
@@ -51,8 +53,8 @@ impl<T, E> From<Outgoing> for Watch<T, E> {
     fn from(outgoing: Outgoing) -> Self {
         Self {
             job: outgoing.into(),
-            slot: Arc::new(Slot::new()),
-            task: OnceLock::new(),
+            reader: Reader::new(),
+            task: Arc::default(),
             has_yielded: false,
             error: PhantomData,
         }
@@ -86,15 +88,16 @@ impl<T: DeserializeOwned + Clone + Send + 'static, E: ServiceError> Watch<T, E> 
         self.open().is_connected()
     }
 
-    fn open(&self) -> &Slot<T> {
+    fn open(&self) -> &Reader<T> {
         self.task
-            .get_or_init(|| follower::spawn(self.job.clone(), Arc::clone(&self.slot) as _));
-        &self.slot
+            .get_or_init(|| follower::spawn(self.job.clone(), self.reader.slot()));
+        &self.reader
     }
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<T, StreamError>> {
         ready!(poll_cooperate(cx, &mut self.has_yielded));
-        self.open().poll_unread(cx)
+        self.open();
+        self.reader.poll_unread(cx)
     }
 }
 
@@ -106,6 +109,18 @@ impl<T: DeserializeOwned + Clone + Send + 'static, E: ServiceError> Stream for W
             Err(StreamError::Closed) => None,
             received => Some(received.map_err(CallError::from)),
         })
+    }
+}
+
+impl<T, E> Clone for Watch<T, E> {
+    fn clone(&self) -> Self {
+        Self {
+            job: self.job.clone(),
+            reader: self.reader.clone(),
+            task: Arc::clone(&self.task),
+            has_yielded: false,
+            error: PhantomData,
+        }
     }
 }
 

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use nacp_jobs::{JobState, Outcome, StreamFailure, Watcher};
 use nacp_link::Undelivered;
+use nacp_proto::Payload;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::slot::AnySlot;
 use crate::clock::{now, sleep_until};
 use crate::driver::client::outgoing_job::OutgoingJob;
-use crate::{RequestError, StreamError};
+use crate::{Call, RequestError, StreamError};
 
 pub(super) fn spawn(mut job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDropHandle<()> {
     let driver = Arc::clone(job.outgoing.route.driver());
@@ -105,6 +106,8 @@ impl Follower {
         drop(job);
         call.discard_items();
         let mut reader = call.streams().1;
+        // It precedes the reader's `stop`, after which the server would report an abort for no job.
+        let _abort = AbortOnDrop(&call);
         let mut state = call.status().state;
         self.watcher.handle_state(now(), state);
         loop {
@@ -124,7 +127,7 @@ impl Follower {
         }
     }
 
-    fn handle_item(&mut self, item: &nacp_proto::Payload) {
+    fn handle_item(&mut self, item: &Payload) {
         self.watcher.handle_value();
         self.opened.cancel();
         if !self.slot.put(item, self.watcher.is_connected()) {
@@ -174,6 +177,14 @@ impl Follower {
             ) => {}
             (_, false) => tracing::warn!(watch, %error, "a watch has ended"),
         }
+    }
+}
+
+struct AbortOnDrop<'a>(&'a Call);
+
+impl Drop for AbortOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.abort_unawaited();
     }
 }
 
