@@ -20,6 +20,7 @@ mod reorder;
 mod segment;
 mod sender;
 mod transfer;
+mod values;
 
 use std::collections::VecDeque;
 
@@ -40,6 +41,7 @@ use ledger::Ledger;
 use pair::Pair;
 use segment::Side;
 use transfer::Route;
+use values::Values;
 
 /// What the streams require of the job machines.
 #[derive(Debug)]
@@ -63,8 +65,9 @@ pub(crate) struct Streams {
     calls: u64,
     ledger: Ledger,
     claims: Claims,
+    values: Values,
     by_id: HashMap<(AppId, (Side, u64)), StreamOwner>,
-    routes: HashMap<AppId, Route>,
+    routes: HashMap<AppId, Box<Route>>,
     /// The apps whose links may take more segments.
     due: SortedSet<AppId>,
     commands: VecDeque<Command>,
@@ -111,6 +114,9 @@ impl Streams {
         loop {
             while let Some(owner) = self.entries.changed.pop_front() {
                 self.review(io, owner);
+                if !self.values.is_empty() {
+                    self.review_value(io, owner);
+                }
             }
             let Some(app) = self.due.pop_first() else {
                 return has_sent;
@@ -197,13 +203,39 @@ impl Streams {
         }
     }
 
-    fn remove(&mut self, io: &Io, owner: StreamOwner) {
+    /// Frees what a watch no longer needs of its app's limit.
+    fn review_value(&mut self, io: &mut Io, owner: StreamOwner) {
+        let Some(entry) = self.entries.all.get(&owner).filter(|it| it.is_watch()) else {
+            return;
+        };
+        let app = entry.app.clone();
+        if entry.pair.sender().is_flushed() {
+            self.values.release(&app, owner);
+        }
+        if entry.is_paused() || entry.check_writable().is_err() {
+            self.values.dequeue(&app, owner);
+        }
+        self.wake_next_watch(io, &app);
+    }
+
+    fn wake_next_watch(&mut self, io: &mut Io, app: &AppId) {
+        if let Some(next) = self.values.next(app, MemoryMax(io.node.memory_max()))
+            && let Some(entry) = self.entries.all.get_mut(&next)
+        {
+            entry.wake_ends(io, next, true, false);
+        }
+    }
+
+    fn remove(&mut self, io: &mut Io, owner: StreamOwner) {
         self.unbind(owner);
         self.claims.remove(owner);
         if let Some(app) = self.entries.all.remove(&owner).map(|entry| entry.app) {
             self.calls -= u64::from(matches!(owner, StreamOwner::Call(_)));
             self.admit_claims(io, &app);
             self.ledger.release_share(&app);
+            self.values.release(&app, owner);
+            self.values.dequeue(&app, owner);
+            self.wake_next_watch(io, &app);
         }
     }
 

@@ -56,6 +56,7 @@ use crate::budget::Evicting;
 use crate::clock::now;
 use crate::connections::{Connections, refusals::Refusals};
 use crate::dialler::Dialler;
+use crate::encodings::Encodings;
 use crate::events::Value;
 use crate::executor::{scheduler::Scheduler, start_order::StartOrder};
 use crate::flush::Flusher;
@@ -91,6 +92,7 @@ pub struct Driver {
     /// The number of subscriptions that remote apps hold here.
     remotes: Arc<AtomicUsize>,
     evicting: Evicting,
+    encodings: Encodings,
     refusals: Refusals,
     held: Mutex<Held>,
     /// See [`Route::shared`].
@@ -197,6 +199,7 @@ impl Driver {
             bus: EventBus::new(),
             remotes,
             evicting: Evicting::default(),
+            encodings: Encodings::default(),
             refusals: Refusals::default(),
             #[cfg(feature = "metrics")]
             published: metrics::Published::default(),

@@ -9,6 +9,7 @@ mod connect_error;
 mod connections;
 mod dialler;
 mod driver;
+mod encodings;
 mod error;
 mod events;
 mod executor;

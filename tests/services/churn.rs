@@ -1,18 +1,23 @@
 //! Many clients open, drop and abandon streams and watches, through cuts and deploys.
 
 use std::any::Any;
+use std::sync::Arc;
 
 use allocation_counter::measure;
+use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream;
-use nacp::{LinkState, NApp};
+use nacp::service::Client;
+use nacp::stream::watched;
+use nacp::{HandlerError, JobContext, LinkState, NApp};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::feed::{DAY, FeedClient, Site, feed, secs};
-use crate::support::ms;
+use crate::feed::{DAY, FeedClient, Site, feed, secs, soon};
+use crate::support::{Out, ms};
 
 const CLIENTS: u64 = 1000;
 const SERVERS: [&str; 2] = ["a", "b"];
@@ -167,4 +172,60 @@ fn a_lasting_link_does_not_grow_with_its_streams_and_watches() {
     (0..3).for_each(|_| runtime.block_on(rounds()));
     let grown = measure(|| runtime.block_on(rounds())).bytes_current;
     assert!(grown < 8 * ROUNDS, "{grown} bytes");
+}
+
+/// Returns the most MiB on the heap while clients open watches of 1 MiB and read none of them.
+fn unread_mib(clients: usize, watches: u8) -> u64 {
+    let values = Arc::new(Vec::from_iter(
+        (0..watches).map(|n| watch::Sender::new(Bytes::from(vec![n; 1 << 20]))),
+    ));
+    let subscribe =
+        move |_: JobContext, n: usize| std::future::ready(Out::Ok(values[n].subscribe()));
+    let (runtime, site, mut unread) = (paused_runtime(), Site::new(), Vec::new());
+    let server = site
+        .server("a")
+        .memory_max(128 << 20)
+        .job("value", watched(subscribe));
+    let _server = runtime.block_on(server.start()).unwrap();
+    let opening = async {
+        for n in 0..clients {
+            let client = Client::new(&site.dial(&format!("client-{n}"), &["a"]).await, "a");
+            for n in 0..watches {
+                unread.push((
+                    n,
+                    client
+                        .download::<Bytes, HandlerError>("value", &n)
+                        .start()
+                        .await
+                        .unwrap(),
+                ));
+            }
+        }
+        sleep(secs(1)).await;
+    };
+    let peak = measure(|| runtime.block_on(opening)).bytes_max;
+    // Those that had to wait get their turn, whether the earlier ones are read or dropped.
+    for (n, mut value) in unread.into_iter().step_by(3) {
+        assert_eq!(
+            runtime
+                .block_on(soon(value.recv()))
+                .unwrap()
+                .unwrap()
+                .unwrap()[0],
+            n
+        );
+    }
+    peak >> 20
+}
+
+#[test]
+fn one_clients_watches_hold_a_bounded_part_of_the_memory() {
+    let peak = unread_mib(1, 40);
+    assert!(peak < 8, "{peak} MiB");
+}
+
+#[test]
+fn the_watchers_of_a_large_value_share_one_copy() {
+    let peak = unread_mib(40, 1);
+    assert!(peak < 20, "{peak} MiB");
 }

@@ -8,6 +8,7 @@ mod deadlines;
 mod errors;
 mod feed;
 mod headers;
+mod idle_memory;
 mod jobs;
 mod layers;
 mod middleware;

@@ -408,3 +408,22 @@ async fn opening_before_the_connection_and_dropping_reports_no_error() {
     assert_eq!(app.totals().count_of(Reason::NoRoute), 0);
     assert_eq!(server.totals().count_of(Reason::NoEventProcessor), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_sender_that_is_dropped_just_before_its_app_ends_no_watch() {
+    let site = Site::new();
+    let mut value = Client::new(&site.dial("client", &["server"]).await, "server")
+        .watch::<u32, HandlerError>("value", &());
+    for n in 0..2 {
+        let (sender, values) = watch::channel(n);
+        let _server = site
+            .server("server")
+            .handlers(serving(values))
+            .start()
+            .await
+            .unwrap();
+        assert_eq!(value.recv().await, Ok(n));
+        drop(sender);
+        sleep(ms(100)).await;
+    }
+}

@@ -65,7 +65,8 @@ impl Endpoint {
         now: Instant,
         owner: StreamOwner,
     ) -> Poll<Result<(), StreamFailure>> {
-        self.streams(now).poll_writable(owner)
+        self.streams(now);
+        self.streams.poll_writable(&self.io, owner)
     }
 
     /// Appends an item. Memory is bounded only if the stream has been writable since the last one.

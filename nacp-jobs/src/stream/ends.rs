@@ -50,14 +50,25 @@ impl Streams {
         }
     }
 
-    pub(crate) fn poll_writable(&mut self, owner: StreamOwner) -> Poll<Verdict> {
+    pub(crate) fn poll_writable(&mut self, io: &Io, owner: StreamOwner) -> Poll<Verdict> {
         let entry = ready!(self.running(owner, |entry| entry.writer = Some(WriterWait::Room)))?;
         entry.check_writable()?;
-        if entry.has_room() {
-            return Poll::Ready(Ok(()));
+        if !entry.has_room() {
+            entry.writer = Some(WriterWait::Room);
+            return Poll::Pending;
         }
-        entry.writer = Some(WriterWait::Room);
-        Poll::Pending
+        if entry.is_watch()
+            && !self.values.is_empty()
+            && let Some(entry) = self.entries.change(owner)
+            && !self
+                .values
+                .admit(&entry.app, owner, MemoryMax(io.node.memory_max()))
+        {
+            // Its turn wakes it too.
+            entry.writer = Some(WriterWait::End);
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(()))
     }
 
     #[inline]
@@ -85,6 +96,11 @@ impl Streams {
         }
         let before = entry.pair.sender().unsent();
         let mut written = entry.pair.write(item)?;
+        if entry.is_watch() {
+            self.values
+                .insert(&entry.app, owner, entry.pair.sender().last_item());
+            written.is_writable = false;
+        }
         // A driver lets many senders write before the next review, each with the limit of its last one.
         if entry.pair.sender().unsent() / MIN_WINDOW > before / MIN_WINDOW
             && !MemoryMax(io.node.memory_max()).allows_late_charges(pairs)
@@ -92,7 +108,7 @@ impl Streams {
             entry.account(&io.node, &mut self.ledger);
             written.is_writable = entry.has_room();
         }
-        written.is_writable &= !entry.is_paused() && entry.has_room();
+        written.is_writable &= !entry.is_paused();
         Ok(written)
     }
 

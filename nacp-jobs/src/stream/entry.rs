@@ -105,6 +105,10 @@ impl Entry {
         }
     }
 
+    pub(super) const fn is_watch(&self) -> bool {
+        matches!(self.role, Role::Worker(Serving { is_watch: true, .. }))
+    }
+
     pub(super) const fn is_paused(&self) -> bool {
         matches!(
             self.role,

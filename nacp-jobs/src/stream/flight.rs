@@ -90,6 +90,10 @@ impl Flight {
 
     pub(super) fn push(&mut self, segment: InFlight) {
         self.bytes += segment.content.len() as u64;
+        // A link with one watch never needs a second slot.
+        if self.segments.is_empty() {
+            self.segments.reserve_exact(1);
+        }
         self.segments.push_back(segment);
     }
 

@@ -1,6 +1,7 @@
 //! Drops a handler when nobody waits for it (specification, 8.5).
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -21,7 +22,7 @@ pub(super) struct Cancelling {
 
 impl Handler for Cancelling {
     async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
-        let mut handling = self.handler.call_untimed(invocation.clone(), argument);
+        let mut handling = self.handler.call_unguarded(invocation.clone(), argument);
         if invocation.key().is_some() {
             return handling.await;
         }
@@ -36,10 +37,11 @@ impl Handler for Cancelling {
             match handling.poll_unpin(cx) {
                 // A handler that does not wait needs no timer.
                 Poll::Pending if abandoned.is_none() => abandoned
-                    .insert(Box::pin(invocation.abandoned()))
+                    .insert(abandonment(&invocation))
                     .poll_unpin(cx)
                     .map(|()| None),
-                polled => polled.map(Some),
+                Poll::Pending => Poll::Pending,
+                Poll::Ready(answer) => Poll::Ready(Some(answer)),
             }
         });
         if let Some(answer) = returned.await {
@@ -54,4 +56,24 @@ impl Handler for Cancelling {
             Failure::new("the handler was cancelled").failed()
         }
     }
+}
+
+/// Waits until nobody waits for the handler. Without a deadline it omits the timer, which would be a tenth of an idle watch.
+fn abandonment(invocation: &Invocation) -> BoxFuture<'_, ()> {
+    if invocation.deadline().is_some() {
+        return Box::pin(invocation.abandoned());
+    }
+    Box::pin(async {
+        // It never completes, but wakes this task at each change.
+        let mut changes = pin!(invocation.run.input.wait_for(|_| None));
+        poll_fn(|cx| {
+            let pending = changes.poll_unpin(cx);
+            if invocation.is_abandoned() {
+                Poll::Ready(())
+            } else {
+                pending
+            }
+        })
+        .await;
+    })
 }

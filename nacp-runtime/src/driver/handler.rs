@@ -95,15 +95,16 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
             if run.job().is_some() {
                 run.input.lock().slice = Some(TimeSlice::new(began));
             }
-            let answer = match guarded(&run, || self.handler.call(invocation, argument)) {
-                Ok(call) => {
-                    // A fused future is dropped within its last poll, where a panic is caught.
-                    let (mut call, mut first, timed, run) =
-                        (pin!(call.fuse()), Some(began), &*self, &*run);
-                    poll_fn(move |cx| timed.poll(run, first.take(), || call.as_mut().poll(cx)))
-                        .await
-                }
-                Err(panic) => panicked(&*panic),
+            let answer = 'handling: {
+                // An await within the `match` would store the future twice.
+                let call = match guarded(&run, || self.handler.call(invocation, argument)) {
+                    Ok(call) => call,
+                    Err(panic) => break 'handling panicked(&*panic),
+                };
+                // A fused future is dropped within its last poll, where a panic is caught.
+                let (mut call, mut first, timed, run) =
+                    (pin!(call.fuse()), Some(began), &*self, &*run);
+                poll_fn(move |cx| timed.poll(run, first.take(), || call.as_mut().poll(cx))).await
             };
             #[cfg(feature = "metrics")]
             driver.record_handler(&self.durations, &run, began, &answer);
@@ -124,12 +125,19 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
 /// A handler that can also run inside middleware, which is then timed together with it.
 pub(super) trait Wrappable: DynHandler<Driver> {
     fn call_untimed(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer>;
+
+    /// Returns a smaller future, for a wrapper whose own panics are caught.
+    fn call_unguarded(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer>;
 }
 
 impl<H: Handler> Wrappable for Timed<H> {
     fn call_untimed(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer> {
         // Within the future, a panic of `call` itself is caught like any other.
         Box::pin(async { self.handler.call(invocation, argument).await })
+    }
+
+    fn call_unguarded(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer> {
+        Box::pin(self.handler.call(invocation, argument))
     }
 }
 

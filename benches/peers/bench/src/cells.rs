@@ -36,6 +36,10 @@ pub enum Workload {
     S4,
     /// Sequential calls beside an upload on their connection.
     S5,
+    /// Changes of a value with 10,000 watchers on their own connections.
+    V1,
+    /// The same with all watchers on one connection.
+    V2,
     /// Durable jobs, one at a time.
     J1,
     /// Durable jobs from 64 concurrent callers.
@@ -53,6 +57,10 @@ pub enum Workload {
 impl Workload {
     pub fn needs_streams(self) -> bool {
         (Workload::S1..=Workload::S5).contains(&self)
+    }
+
+    pub fn needs_watches(self) -> bool {
+        matches!(self, Workload::V1 | Workload::V2)
     }
 
     pub fn runs_jobs(self) -> bool {
@@ -81,6 +89,8 @@ impl Workload {
             Workload::S3 => "s3",
             Workload::S4 => "s4",
             Workload::S5 => "s5",
+            Workload::V1 => "v1",
+            Workload::V2 => "v2",
             Workload::J1 => "j1",
             Workload::J2 => "j2",
             Workload::J3 => "j3",
@@ -158,9 +168,15 @@ impl PeerId {
         self >= PeerId::Bullmq
     }
 
+    /// Whether it is built only with the feature `full`.
+    fn needs_full_build(self) -> bool {
+        (PeerId::Tarpc..=PeerId::NatsJetstream).contains(&self) || self.runs_jobs()
+    }
+
     /// The other system that does the most similar work, for one of nacp's.
-    pub fn counterpart(self) -> Option<PeerId> {
+    pub fn counterpart(self, workload: Workload) -> Option<PeerId> {
         match self {
+            PeerId::Nacp if workload.needs_watches() => Some(PeerId::Mqtt),
             PeerId::Nacp => Some(PeerId::Tarpc),
             PeerId::NacpStream => Some(PeerId::GrpcStream),
             PeerId::NacpRaw => Some(PeerId::TarpcReady),
@@ -212,6 +228,9 @@ impl PeerId {
     pub fn skip(self, workload: Workload) -> Option<&'static str> {
         use PeerId::*;
         match (self, workload) {
+            _ if self.needs_full_build() && !cfg!(feature = "full") => {
+                Some("it is not in a minimal build")
+            }
             _ if self.runs_jobs() != workload.runs_jobs() => {
                 Some("job and message workloads have separate peers")
             }
@@ -220,6 +239,9 @@ impl PeerId {
             }
             (NacpStream | GrpcStream, _) if workload.needs_streams() => None,
             _ if workload.needs_streams() => Some("it has no streams"),
+            (Nacp, Workload::V1 | Workload::V2) | (Mqtt, Workload::V1) => None,
+            (Mqtt, Workload::V2) => Some("a connection subscribes to a topic only once"),
+            _ if workload.needs_watches() => Some("only nacp and mqtt watch a value"),
             (Tarpc | TarpcReady | TarpcCopy, Workload::W3) => {
                 Some("every tarpc call has a response, so this is W2")
             }

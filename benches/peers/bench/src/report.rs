@@ -7,12 +7,14 @@ use serde::Serialize;
 use crate::cells::{PeerId, Workload};
 
 /// Unlike rates, counts hardly depend on the machine, so a release must keep them.
-const LIMITS: [(PeerId, &str, f64); 9] = [
+const LIMITS: [(PeerId, &str, f64); 11] = [
     (PeerId::NacpStream, "s2_round_trips", 3.0),
     (PeerId::NacpStream, "s3_client_mib", 64.0),
     (PeerId::NacpStream, "s3_server_mib", 64.0),
     (PeerId::NacpStream, "s4_client_kib", 4.0),
     (PeerId::NacpStream, "s4_server_kib", 4.0),
+    (PeerId::Nacp, "v1_server_kib", 6.5),
+    (PeerId::Nacp, "v2_server_kib", 5.0),
     (PeerId::Nacp, "w9_writes", 2.1),
     (PeerId::Nacp, "w10_writes", 2.1),
     (PeerId::NacpHub, "j4_syncs", 1.1),
@@ -55,6 +57,16 @@ const COLUMNS: &[Column] = &[
     column("s4_server_kib", Workload::S4, "S4 server KiB"),
     column("s5_p99_us", Workload::S5, "S5 p99 µs"),
     column("s5_mb_s", Workload::S5, "S5 MB/s"),
+    column("v1_single_us", Workload::V1, "V1 server µs/value"),
+    column("v1_burst_us", Workload::V1, "V1 in a burst"),
+    column("v1_pause_us", Workload::V1, "V1 server µs/pause"),
+    column("v1_single_writes", Workload::V1, "V1 writes/value"),
+    column("v1_call_kib", Workload::V1, "V1 first call KiB"),
+    column("v1_server_kib", Workload::V1, "V1 server KiB"),
+    column("v1_client_kib", Workload::V1, "V1 client KiB"),
+    column("v2_single_us", Workload::V2, "V2 server µs/value"),
+    column("v2_server_kib", Workload::V2, "V2 server KiB"),
+    column("v2_client_kib", Workload::V2, "V2 client KiB"),
     column("j1_jobs_s", Workload::J1, "J1 jobs/s"),
     column("j1_syncs", Workload::J1, "J1 syncs/job"),
     column("j2_jobs_s", Workload::J2, "J2 jobs/s"),
@@ -157,14 +169,16 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
          {others_at_most:.0} % at most.\n\n",
         report.rounds, report.runtime, report.duration_s, report.stolen_percent
     );
-    out += &table(plan, |peer, metric| {
-        let f = report.figure(peer, metric)?;
+    out += &table(plan, |peer, column| {
+        let f = report.figure(peer, column.metric)?;
         Some([f.median, f.min, f.max].map(short))
     });
     out += "\nAs multiples of the counterpart (see README.md) in the same round.\n\n";
-    out += &table(plan, |peer, metric| {
-        let ours = &report.figure(peer, metric)?.runs;
-        let base = &report.figure(peer.counterpart()?, metric)?.runs;
+    out += &table(plan, |peer, column| {
+        let ours = &report.figure(peer, column.metric)?.runs;
+        let base = &report
+            .figure(peer.counterpart(column.workload)?, column.metric)?
+            .runs;
         let both = ours.iter().zip(base);
         let ratios = both.filter_map(|(ours, base)| Some((*ours)? / (*base)?));
         Some(spread(ratios)?.map(|ratio| format!("{ratio:.2}")))
@@ -216,7 +230,7 @@ impl Report {
 /// A row for each peer, with the median, minimum and maximum that `cell` gives.
 fn table(
     (peers, workloads): (&[PeerId], &[Workload]),
-    cell: impl Fn(PeerId, &str) -> Option<[String; 3]>,
+    cell: impl Fn(PeerId, &Column) -> Option<[String; 3]>,
 ) -> String {
     let columns: Vec<&Column> = COLUMNS
         .iter()
@@ -232,14 +246,11 @@ fn table(
     );
     out += &row("---", &mut columns.iter().map(|_| "--:".into()));
     for &peer in peers {
-        if columns
-            .iter()
-            .all(|column| cell(peer, column.metric).is_none())
-        {
+        if columns.iter().all(|column| cell(peer, column).is_none()) {
             continue;
         }
         let mut cells = columns.iter().map(|column| {
-            cell(peer, column.metric).map_or("–".into(), |[median, min, max]| {
+            cell(peer, column).map_or("–".into(), |[median, min, max]| {
                 format!("{median} ({min}–{max})")
             })
         });

@@ -1,6 +1,6 @@
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use nacp_jobs::{Failure, StreamOwner};
 use nacp_link::Answer;
@@ -15,25 +15,35 @@ use crate::pending::streams::Half;
 pub(in crate::driver) struct Delivering(pub(in crate::driver) Arc<dyn Wrappable>);
 
 impl Handler for Delivering {
-    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
-        let (mut handling, mut is_first) =
-            (self.0.call_untimed(invocation.clone(), argument), true);
-        let answer = poll_fn(|cx| {
-            let polled = handling.as_mut().poll(cx);
+    // An `async fn` would keep room for the argument and the answer in every idle stream.
+    fn call(
+        &self,
+        invocation: Invocation,
+        argument: Payload,
+    ) -> impl Future<Output = Answer> + Send {
+        let mut future = self.0.call_unguarded(invocation.clone(), argument);
+        let (mut is_first, mut has_returned) = (true, false);
+        poll_fn(move |cx| {
+            let polled = future.as_mut().poll(cx);
             let has_failed = matches!(&polled, Poll::Ready(answer) if answer.result().is_none());
-            if std::mem::take(&mut is_first) && !has_failed {
+            if has_failed || has_returned {
+                return polled;
+            }
+            if std::mem::take(&mut is_first) {
                 report_start(&invocation);
             }
-            polled
+            let success = ready!(polled);
+            has_returned = true;
+            future = Box::pin(deliver(invocation.clone(), success));
+            future.as_mut().poll(cx)
         })
-        .await;
-        if answer.result().is_none() {
-            return answer;
-        }
-        match poll_fn(|cx| poll_success(&invocation, cx)).await {
-            Ok(()) => answer,
-            Err(failure) => failure.failed(),
-        }
+    }
+}
+
+async fn deliver(invocation: Invocation, success: Answer) -> Answer {
+    match poll_fn(|cx| poll_success(&invocation, cx)).await {
+        Ok(()) => success,
+        Err(failure) => failure.failed(),
     }
 }
 

@@ -1,16 +1,21 @@
 //! The server's end of a watch.
 
 use std::future::poll_fn;
+use std::time::Duration;
 
 use nacp_proto::Form;
 use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::StreamError;
+use crate::clock::{now, sleep_until};
 use crate::driver::Invocation;
 
+/// A `main` that returns or panics may drop its sender just before its app. Its clients must not take that for the value's end.
+const CLOSE_DELAY: Duration = Duration::from_secs(1);
+
 impl Invocation {
-    /// Sends the current value, and then the newest after each change, until the channel is closed. Call it in place of
+    /// Sends the current value, and then the newest after each change, until 1 s after the channel is closed. Call it in place of
     /// [`streams`](Self::streams), in the handler of a [watch](nacp_jobs::Streaming::Watch). Cancelling it sends no partial value.
     ///
     /// # Errors
@@ -30,9 +35,15 @@ impl Invocation {
                 .map_err(StreamError::of)?;
             let value = form.encode(&*values.borrow_and_update());
             output
-                .write(&value.map_err(StreamError::Encode)?)
+                .write(
+                    &self
+                        .driver()
+                        .encodings
+                        .share(value.map_err(StreamError::Encode)?),
+                )
                 .map_err(StreamError::of)?;
             if values.changed().await.is_err() {
+                Box::pin(sleep_until(Some(now() + CLOSE_DELAY))).await;
                 return Ok(());
             }
         }
