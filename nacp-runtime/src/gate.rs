@@ -15,6 +15,10 @@ impl Gate {
         self.0.fetch_or(ENTERED, Ordering::AcqRel) & CLOSED == 0
     }
 
+    pub(crate) fn is_entered(&self) -> bool {
+        self.0.load(Ordering::Acquire) & ENTERED != 0
+    }
+
     /// It stays open, since outer middleware may try again.
     pub(crate) fn set_shed(&self) {
         self.0.fetch_or(SHED, Ordering::AcqRel);

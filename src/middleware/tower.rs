@@ -16,7 +16,8 @@ type Boxed = Box<dyn Error + Send + Sync>;
 /// Makes middleware of a tower `Layer` that applies only to calls, as in `.wrap(from_call_layer(ConcurrencyLimitLayer::new(8)))`.
 ///
 /// Jobs, streams and watches bypass it, so they neither use up its limits nor run into its timeouts. A call that `load_shed` of
-/// tower 0.5 rejects is [refused as unavailable](Incoming::shed), and moves to another server. Otherwise it is as [`from_layer`].
+/// tower 0.5 rejects is [refused as unavailable](Incoming::shed), and moves to another server. One that is
+/// [skipped](Incoming::skipped) leaves the layer's queues at once. Otherwise it is as [`from_layer`].
 pub fn from_call_layer<L, S>(
     layer: L,
 ) -> impl Fn(Incoming) -> BoxFuture<'static, Result<Payload, HandlerError>>
@@ -30,15 +31,14 @@ where
         if request.kind() != HandlerKind::Call {
             return Box::pin(request.proceed());
         }
-        Box::pin(
-            call(service.clone(), request.clone()).map_err(move |error| {
-                if error.is::<Overloaded>() {
-                    request.shed(error.to_string())
-                } else {
-                    unbox(error)
-                }
-            }),
-        )
+        let calling = call(service.clone(), request.clone());
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                result = calling => result.map_err(|error| shed_or_unbox(&request, error)),
+                error = request.skipped() => Err(error),
+            }
+        })
     }
 }
 
@@ -68,6 +68,14 @@ where
         .await
         .map_err(S::Error::into)?;
     service.call(request).await.map_err(S::Error::into)
+}
+
+fn shed_or_unbox(request: &Incoming, error: Boxed) -> HandlerError {
+    if error.is::<Overloaded>() {
+        request.shed(error.to_string())
+    } else {
+        unbox(error)
+    }
 }
 
 fn unbox(error: Boxed) -> HandlerError {

@@ -119,3 +119,16 @@ async fn shed_calls_under_forever_keep_the_server_busy() {
         .unwrap();
     assert_eq!(began.elapsed().as_secs(), 25);
 }
+
+#[tokio::test(start_paused = true)]
+async fn abandoned_calls_do_not_use_up_a_rate_limit_but_a_started_one_finishes() {
+    let layers = ServiceBuilder::new().buffer(8).rate_limit(1, secs(2));
+    let (site, _server, _, client) = feed_with(|it| it.wrap(from_call_layer(layers))).await;
+    let began = Instant::now();
+    assert_eq!(
+        soon(try_join_all((0..20).map(|_| client.careful_call(DAY)))).await,
+        None
+    );
+    assert_eq!(client.call(0).await, Ok(()));
+    assert_eq!((began.elapsed().as_secs(), site.running().await), (2, 1));
+}

@@ -98,6 +98,17 @@ impl Incoming {
         }
     }
 
+    /// Completes if the caller gives up before a handler that skips such requests has started, as a service's do. Returns the error
+    /// for that. Middleware that queues requests can select on it. It is cancel safe.
+    pub async fn skipped(&self) -> HandlerError {
+        self.invocation.abandoned().await;
+        let run = &self.invocation.run;
+        if !self.chain.skips_abandoned || !run.is_abandoned() || run.gate.is_entered() {
+            return std::future::pending().await;
+        }
+        HandlerError::of(skipped())
+    }
+
     /// Returns the caller's app id.
     pub fn caller(&self) -> &AppId {
         self.invocation.caller()

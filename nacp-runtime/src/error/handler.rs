@@ -77,6 +77,10 @@ impl HandlerError {
         }
     }
 
+    pub(crate) const fn of(answer: Answer) -> Self {
+        Self { answer }
+    }
+
     pub(crate) fn check(answer: Answer) -> Result<Payload, Self> {
         match answer.result() {
             Some(_) => Ok(answer.into_payload()),
