@@ -3,11 +3,13 @@
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
 //! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`] and [`violations`] are
 //! directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some of them hostile.
-//! [`restarts`] runs other programs on the same network.
+//! [`restarts`] and [`watches`] each run a [`fleet`] of other programs on the same network.
 
+mod aborts;
 mod coverage;
 mod crowd;
 mod ends;
+mod fleet;
 mod hand;
 mod host;
 mod jobs;
@@ -19,6 +21,8 @@ mod restarts;
 mod scenario;
 mod silence;
 mod violations;
+mod watcher;
+mod watches;
 mod world;
 
 use std::collections::BTreeMap;

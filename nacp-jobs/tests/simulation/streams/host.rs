@@ -204,17 +204,26 @@ impl Host {
     }
 
     pub(super) fn drive(&mut self, env: &mut Env) {
-        let now = env.now();
+        while let Some(effect) = self.next_effect(env) {
+            self.apply(env, effect);
+        }
+        self.rest(env);
+    }
+
+    /// Transmits and dials, and returns the next effect of any other kind.
+    pub(super) fn next_effect(&mut self, env: &mut Env) -> Option<Effect> {
         loop {
             env.step();
             self.transmit(env);
-            match self.endpoint.poll_effect(now) {
-                None => break,
-                Some(Effect::Transmit) => {}
-                Some(effect) => self.apply(env, effect),
+            match self.endpoint.poll_effect(env.now())? {
+                Effect::Transmit => {}
+                Effect::Node(Event::Dial(dial)) => self.connect(env, dial),
+                effect => {
+                    env.trace(self.index, format_args!("{effect:?}"));
+                    return Some(effect);
+                }
             }
         }
-        self.rest(env);
     }
 
     /// Follows the last effect.
@@ -229,9 +238,7 @@ impl Host {
     }
 
     fn apply(&mut self, env: &mut Env, effect: Effect) {
-        env.trace(self.index, format_args!("{effect:?}"));
         match effect {
-            Effect::Node(Event::Dial(dial)) => self.connect(env, dial),
             Effect::Node(Event::Link(change)) => self.note_link(env, &change),
             Effect::Node(Event::Report(Report::Message {
                 subject, reason, ..

@@ -1,7 +1,7 @@
 //! Leaving through a gateway that loses and delays messages (specification, 4.9.5, 4.9.6 and 9.2.13).
 
 use nacp_proto::{Message, Native, RequestKind};
-use nacp_test_support::link::{UNIX_MS, app, payload};
+use nacp_test_support::link::{UNIX_MS, ack, app, payload};
 
 use super::*;
 
@@ -175,6 +175,24 @@ fn only_requests_that_the_app_may_still_send_start() {
     ] {
         let (mut world, z) = online(&keys);
         assert_eq!(started(&mut world, &z), expected, "{keys}");
+    }
+}
+
+#[test]
+fn a_late_ack_of_a_predecessor_does_not_settle_a_replay() {
+    for (time, state) in [(4.0, LinkState::Offline), (5.0, LinkState::Online)] {
+        let (mut world, mut z) = online(&json!({}));
+        let request = send(&mut world);
+        z.restart();
+        introduce(&mut world, &z);
+        answer(&mut world, &z, &json!({"since": 5}));
+        z.ack_line(&mut world, "answer introduce");
+        let mut late = Message::new(id_at(9), z.app.clone(), z.node.clone(), ack(request));
+        late.time = Some(time);
+        z.say_bytes(&mut world, late.encode().to_bytes());
+        // Only a replay that still awaits its ACK times out.
+        world.advance(secs(10));
+        assert_eq!(world.state(0, "z"), Some(state), "{time}");
     }
 }
 

@@ -3,14 +3,15 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use nacp_jobs::{Effect, Endpoint, HoldId, StreamOwner, Streaming};
-use nacp_link::{Config, Event, Node};
+use nacp_jobs::{Endpoint, HoldId, StreamOwner, Streaming};
+use nacp_link::{Config, Node};
 use nacp_proto::{Decl, Entry, Payload};
 
 use super::client::Client;
 use super::plan::{Action, Kind};
 use super::server::Server;
 use super::world::Scene;
+use crate::streams::fleet::{Agenda, Program, dial_targets};
 use crate::streams::host::{Host, Input, app_id};
 use crate::streams::scenario::{GATEWAY, NAMES};
 use crate::streams::world::Env;
@@ -63,16 +64,22 @@ fn endpoint(scene: &mut Scene, index: usize) -> Endpoint {
     endpoint
 }
 
-impl Process {
-    pub(super) fn new(scene: &mut Scene, index: usize) -> Self {
+impl Program for Process {
+    type Scene = Scene;
+    type Action = Action;
+
+    fn parts(scene: &mut Scene) -> (&mut Env, &mut Agenda<Action>) {
+        (&mut scene.env, &mut scene.agenda)
+    }
+
+    fn is_timer(action: &Action) -> bool {
+        matches!(action, Action::Return(_) | Action::DrainLimit)
+    }
+
+    fn boot(scene: &mut Scene, index: usize) -> Self {
         let mut endpoint = endpoint(scene, index);
         scene.instances[index] = Some(endpoint.node().instance());
-        let targets = match scene.env.setup.has_gateway {
-            true if index != GATEWAY => GATEWAY..GATEWAY + 1,
-            false if index < GATEWAY => scene.cluster.servers.clone(),
-            _ => 0..0,
-        };
-        for target in targets {
+        for target in dial_targets(&scene.env, index, &scene.cluster.servers) {
             scene.env.wake(1, index, Input::Dial(target));
             endpoint.hold(
                 scene.env.now(),
@@ -88,11 +95,11 @@ impl Process {
         }
     }
 
-    const fn is_client(&self) -> bool {
-        self.host.index < GATEWAY
+    fn host(&mut self) -> &mut Host {
+        &mut self.host
     }
 
-    pub(super) fn act(&mut self, scene: &mut Scene, action: Action) {
+    fn act(&mut self, scene: &mut Scene, action: Action) {
         match action {
             Action::Boot => {}
             Action::Cut(time) => self.cut(scene, time),
@@ -107,14 +114,7 @@ impl Process {
         }
     }
 
-    pub(super) fn cut(&self, scene: &mut Scene, time: u64) {
-        scene.env.cut(self.host.index, time);
-        for other in 0..NAMES.len() {
-            scene.disturb(self.host.index, other, time);
-        }
-    }
-
-    pub(super) fn handle(&mut self, scene: &mut Scene, input: Input) {
+    fn handle(&mut self, scene: &mut Scene, input: Input) {
         match &input {
             Input::Dial(_) if self.server.is_terminating() => return,
             Input::Read(socket, bytes) if scene.env.network.is_open(*socket) => {
@@ -129,22 +129,12 @@ impl Process {
         self.host.handle(&mut scene.env, input);
     }
 
-    pub(super) fn drive(&mut self, scene: &mut Scene) {
-        loop {
-            scene.env.step();
-            self.host.transmit(&mut scene.env);
-            match self.host.endpoint.poll_effect(scene.env.now()) {
-                None => break,
-                Some(Effect::Transmit) => {}
-                Some(Effect::Node(Event::Dial(dial))) => self.host.connect(&mut scene.env, dial),
-                Some(effect) => {
-                    scene.env.trace(self.host.index, format_args!("{effect:?}"));
-                    if self.is_client() {
-                        self.observe(scene, effect);
-                    } else {
-                        self.serve(scene, effect);
-                    }
-                }
+    fn drive(&mut self, scene: &mut Scene) -> Option<u64> {
+        while let Some(effect) = self.host.next_effect(&mut scene.env) {
+            if self.is_client() {
+                self.observe(scene, effect);
+            } else {
+                self.serve(scene, effect);
             }
         }
         // After the effects, so that what is first sent to a new session does not count for the old one.
@@ -152,6 +142,20 @@ impl Process {
             scene.note_sent(self.host.index, &tapped);
         }
         self.host.rest(&scene.env);
+        self.server.exit()
+    }
+}
+
+impl Process {
+    const fn is_client(&self) -> bool {
+        self.host.index < GATEWAY
+    }
+
+    pub(super) fn cut(&self, scene: &mut Scene, time: u64) {
+        scene.env.cut(self.host.index, time);
+        for other in 0..NAMES.len() {
+            scene.disturb(self.host.index, other, time);
+        }
     }
 
     /// Reads what has arrived. Returns whether the stream has ended.

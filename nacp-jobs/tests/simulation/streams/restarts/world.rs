@@ -9,7 +9,7 @@ use super::plan::{Action, Cluster, Kind};
 use super::process::Process;
 use super::record::{Record, Seen};
 use crate::rng::Rng;
-use crate::streams::host::Input;
+use crate::streams::fleet::{Agenda, Fleet};
 use crate::streams::scenario::{GATEWAY, NAMES, Setup};
 use crate::streams::world::Env;
 
@@ -18,7 +18,7 @@ const PATIENCE: u64 = 90_000;
 
 pub(super) struct World {
     pub(super) scene: Scene,
-    processes: BTreeMap<usize, Box<Process>>,
+    processes: Fleet<Process>,
 }
 
 /// Everything outside the processes.
@@ -31,21 +31,15 @@ pub(super) struct Scene {
     pub(super) disturbed_until: BTreeMap<(usize, usize), u64>,
     /// That of each host's latest process.
     pub(super) instances: [Option<Instance>; NAMES.len()],
-    /// When each host's last or next process starts.
-    boots: [u64; NAMES.len()],
-    actions: BTreeMap<(u64, u64), (usize, Action)>,
-    scheduled: u64,
+    pub(super) agenda: Agenda<Action>,
 }
 
 impl Scene {
     pub(super) fn schedule(&mut self, delay: u64, host: usize, action: Action) {
-        if matches!(action, Action::Boot) {
-            self.boots[host] = self.env.at + delay;
-            self.env.cut(host, delay);
+        match action {
+            Action::Boot => self.agenda.boot(&mut self.env, delay, host),
+            _ => self.agenda.schedule(self.env.at + delay, host, action),
         }
-        self.scheduled += 1;
-        self.actions
-            .insert((self.env.at + delay, self.scheduled), (host, action));
     }
 }
 
@@ -74,9 +68,7 @@ impl World {
             records: records.collect(),
             disturbed_until: BTreeMap::new(),
             instances: [None; NAMES.len()],
-            boots: [0; NAMES.len()],
-            actions: BTreeMap::new(),
-            scheduled: 0,
+            agenda: Agenda::new(),
         };
         for host in scene.cluster.clients.clone().chain([GATEWAY]) {
             scene.schedule(0, host, Action::Boot);
@@ -86,12 +78,12 @@ impl World {
         }
         Self {
             scene,
-            processes: BTreeMap::new(),
+            processes: Fleet::new(),
         }
     }
 
     pub(super) fn run(&mut self, counts: &mut Counts) {
-        self.run_until(self.scene.actions.last_key_value().unwrap().0.0);
+        self.run_until(self.scene.agenda.last_time());
         self.wait_while(oracle::unfinished);
         // Events are sent at most once, so they are checked when the network is calm and every subscription has been renewed.
         self.scene.env.setup.mishaps = None;
@@ -116,6 +108,7 @@ impl World {
             self.run_until(self.scene.env.at + 6000);
             let Some(problem) = self
                 .processes
+                .0
                 .values()
                 .find_map(|it| problem(&self.scene, it))
             else {
@@ -126,72 +119,6 @@ impl World {
     }
 
     fn run_until(&mut self, end: u64) {
-        loop {
-            let Scene { env, actions, .. } = &mut self.scene;
-            let input_at = env.inputs.keys().next().map_or(u64::MAX, |key| key.0);
-            let action_at = actions.keys().next().map_or(u64::MAX, |key| key.0);
-            let timers = self
-                .processes
-                .values()
-                .map(|it| (it.host.deadline, it.host.index));
-            let (timer_at, host) = timers.min().unwrap_or((u64::MAX, 0));
-            let next = input_at.min(action_at).min(timer_at);
-            env.at = next.clamp(env.at, end);
-            if next > end {
-                return;
-            }
-            if next == action_at {
-                let (host, action) = actions.pop_first().unwrap().1;
-                self.act(host, action);
-            } else if next == input_at {
-                let (host, input) = env.inputs.pop_first().unwrap().1;
-                self.deliver(host, input);
-            } else {
-                self.processes
-                    .get_mut(&host)
-                    .unwrap()
-                    .host
-                    .endpoint
-                    .handle_timeout(env.now());
-                self.drive(host);
-            }
-        }
-    }
-
-    fn act(&mut self, host: usize, action: Action) {
-        if matches!(action, Action::Boot) {
-            self.processes
-                .insert(host, Box::new(Process::new(&mut self.scene, host)));
-        }
-        if let Some(process) = self.processes.get_mut(&host) {
-            self.scene.env.trace(host, format_args!("{action:?}"));
-            process.act(&mut self.scene, action);
-            self.drive(host);
-        }
-    }
-
-    fn deliver(&mut self, host: usize, input: Input) {
-        let scene = &mut self.scene;
-        let Some(process) = self.processes.get_mut(&host) else {
-            // Nothing listens, so new connections are reset.
-            return scene.env.cut(host, scene.boots[host] - scene.env.at);
-        };
-        let is_read = matches!(input, Input::Read(..));
-        process.handle(scene, input);
-        if !(is_read && scene.env.has_read_due(host)) {
-            self.drive(host);
-        }
-    }
-
-    fn drive(&mut self, host: usize) {
-        let (scene, process) = (&mut self.scene, self.processes.get_mut(&host).unwrap());
-        process.drive(scene);
-        if let Some(downtime) = process.server.exit() {
-            self.processes.remove(&host);
-            scene.actions.retain(|_, (to, action)| {
-                *to != host || !matches!(action, Action::Return(_) | Action::DrainLimit)
-            });
-            scene.schedule(downtime, host, Action::Boot);
-        }
+        self.processes.run_until(&mut self.scene, end);
     }
 }

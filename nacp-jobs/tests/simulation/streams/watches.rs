@@ -1,0 +1,96 @@
+//! Simulation of watches, and of jobs that nobody waits for (specification, 8.5, 17.2.6, 17.5.7 and 17.9).
+//!
+//! A seed gives a [`plan`], which the [`world`] runs. Each [`process`] is a [`client`], a [`server`] or the gateway. They check
+//! each event as it happens, and the [`oracle`] checks their state once the faults have stopped.
+
+mod acks;
+mod client;
+mod follower;
+mod oracle;
+mod plan;
+mod process;
+mod server;
+mod shutdown;
+mod world;
+
+use std::collections::BTreeMap;
+
+use crate::{report, rule, variable, violation_of};
+use world::World;
+
+const DEFAULT_SEEDS: u64 = 200;
+
+/// What the seeds must reach for a pass to mean something.
+const SITUATIONS: &[&str] = &[
+    "skipped value",
+    "value beyond the first window",
+    "resumed stream",
+    "failover",
+    "reopened after a drain",
+    "reopened after no-route",
+    "reopened after peer-gone",
+    "reopened after session-lost",
+    "longest delay",
+    "reset backoff",
+    "own error",
+    "refused permission",
+    "last value",
+    "end of the grace period",
+    "drain with an offline watcher",
+    "slow download",
+    "download without credit",
+    "abort after a release",
+    "abort after a cancel",
+    "abort after a stop",
+    "queued job",
+    "dropped job with a key",
+    "job that survives a disconnect",
+    "deadline of an offline caller",
+    "awaited start",
+];
+
+#[test]
+fn every_seed_brings_its_watches_up_to_date() {
+    if let Some(seed) = variable("NACP_SIM_SEED") {
+        return World::new(seed, true).run();
+    }
+    let first = variable("NACP_SIM_FIRST").unwrap_or(0);
+    let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let mut reached = BTreeMap::<_, u64>::new();
+    let mut failures = BTreeMap::<_, Vec<_>>::new();
+    for seed in first..first + count {
+        let mut world = World::new(seed, false);
+        if let Some(violation) = violation_of(|| world.run()) {
+            failures
+                .entry(rule(&violation).to_owned())
+                .or_default()
+                .push(seed);
+        }
+        for situation in world.scene.reached {
+            *reached.entry(situation).or_default() += 1;
+        }
+    }
+    println!("{reached:#?}");
+    report(&failures);
+    let mut unreached = SITUATIONS.to_vec();
+    unreached.retain(|it| !reached.contains_key(it));
+    assert!(
+        count < DEFAULT_SEEDS || unreached.is_empty(),
+        "no seed reaches {unreached:?}"
+    );
+}
+
+#[test]
+fn a_seed_determines_its_records() {
+    for seed in 0..5 {
+        let [first, second] = [seed; 2].map(|seed| {
+            let mut world = World::new(seed, false);
+            world.run();
+            (
+                world.scene.env.rng.bytes(),
+                format!("{:?}", world.scene.attempts),
+            )
+        });
+        assert_eq!(first, second, "seed {seed}");
+    }
+}
