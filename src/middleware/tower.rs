@@ -4,19 +4,21 @@ use std::task::{Context, Poll};
 
 use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
-use tower::load_shed::error::Overloaded;
 use tower_layer::Layer;
 use tower_service::Service;
 
 use super::{HandlerKind, Incoming};
 use crate::{HandlerError, Payload, Rejection};
 
+/// The text of `load_shed`'s error. Its type would tie this crate to all of tower, and to one version of it.
+const OVERLOADED: &str = "service overloaded";
+
 type Boxed = Box<dyn Error + Send + Sync>;
 
 /// Makes middleware of a tower `Layer` that applies only to calls, as in `.wrap(from_call_layer(ConcurrencyLimitLayer::new(8)))`.
 ///
-/// Jobs, streams and watches bypass it, so they neither use up its limits nor run into its timeouts. A call that `load_shed` of
-/// tower 0.5 rejects is [refused as unavailable](Incoming::shed), and moves to another server. One that is
+/// Jobs, streams and watches bypass it, so they neither use up its limits nor run into its timeouts. A call that `load_shed`
+/// rejects is [refused as unavailable](Incoming::shed), and moves to another server. One that is
 /// [skipped](Incoming::skipped) leaves the layer's queues at once. Otherwise it is as [`from_layer`].
 pub fn from_call_layer<L, S>(
     layer: L,
@@ -71,8 +73,8 @@ where
 }
 
 fn shed_or_unbox(request: &Incoming, error: Boxed) -> HandlerError {
-    if error.is::<Overloaded>() {
-        request.shed(error.to_string())
+    if !error.is::<Rejection>() && error.to_string() == OVERLOADED {
+        request.shed(OVERLOADED)
     } else {
         unbox(error)
     }
