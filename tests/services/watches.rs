@@ -427,3 +427,17 @@ async fn a_sender_that_is_dropped_just_before_its_app_ends_no_watch() {
         sleep(ms(100)).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_does_not_wait_for_the_queued_watch_of_an_offline_client() {
+    let (_sender, values) = watch::channel(7);
+    let (site, server, app, _) = feed_with(|it| it.handlers(serving(values).at_most(1))).await;
+    let [mut open, mut queued] =
+        [(); 2].map(|()| Client::new(&app, "server").watch::<u32, HandlerError>("value", &()));
+    assert_eq!(
+        (open.recv().await, soon(queued.recv()).await),
+        (Ok(7), None)
+    );
+    site.network.isolate("client");
+    assert_eq!(soon(server.drain(secs(600))).await, Some(()));
+}

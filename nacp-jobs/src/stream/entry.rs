@@ -167,7 +167,7 @@ impl Entry {
     }
 
     pub(super) fn is_aborted_watch(&self) -> bool {
-        matches!(&self.role, Role::Worker(it) if it.is_watch) && self.check_aborted().is_err()
+        self.is_watch() && self.check_aborted().is_err()
     }
 
     /// Lets a run end without waiting for its caller.

@@ -1,7 +1,6 @@
 //! Drops a handler when nobody waits for it (specification, 8.5).
 
 use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -63,17 +62,5 @@ fn abandonment(invocation: &Invocation) -> BoxFuture<'_, ()> {
     if invocation.deadline().is_some() {
         return Box::pin(invocation.abandoned());
     }
-    Box::pin(async {
-        // It never completes, but wakes this task at each change.
-        let mut changes = pin!(invocation.run.input.wait_for(|_| None));
-        poll_fn(|cx| {
-            let pending = changes.poll_unpin(cx);
-            if invocation.is_abandoned() {
-                Poll::Ready(())
-            } else {
-                pending
-            }
-        })
-        .await;
-    })
+    Box::pin(invocation.unwanted())
 }

@@ -141,13 +141,17 @@ impl Invocation {
     /// Waits until the handler should stop, the caller has dropped the call, the deadline has passed, or middleware has cancelled
     /// the handler. Cancel safe.
     pub async fn abandoned(&self) {
-        let unwanted = self
-            .run
-            .input
-            .wait_for(|input| self.is_unwanted(input).then_some(()));
+        let unwanted = self.unwanted();
         let timer = sleep_until(self.deadline());
         self.driver.scheduler.until(timer, pin!(unwanted)).await;
         cooperate().await;
+    }
+
+    /// As [`abandoned`](Self::abandoned), without the deadline.
+    pub(super) fn unwanted(&self) -> impl Future<Output = ()> {
+        self.run
+            .input
+            .wait_for(|input| self.is_unwanted(input).then_some(()))
     }
 
     /// Returns whether [`abandoned`](Self::abandoned) would complete at once.

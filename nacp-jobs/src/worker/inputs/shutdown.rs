@@ -29,11 +29,6 @@ impl Worker {
     /// Starts no more jobs, refuses those that have neither started nor been stored, and ends the watches.
     pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
         self.close();
-        let is_refused =
-            |job: &Job| !self.store.holds(job) && matches!(job.state, State::Queued | State::Held);
-        for id in self.jobs.select(&is_refused) {
-            self.discard(io, id, shutting_down());
-        }
         let reason = Interrupted::Cancelled(Undelivered::Terminated);
         for id in self.jobs.select(&|job| self.slots.is_watch(job)) {
             // An aborted watch must not be reopened.
@@ -42,6 +37,11 @@ impl Worker {
                 false => failure::watch_drained(),
             };
             self.cut_short(io, id, reason, answer);
+        }
+        let is_refused =
+            |job: &Job| !self.store.holds(job) && matches!(job.state, State::Queued | State::Held);
+        for id in self.jobs.select(&is_refused) {
+            self.discard(io, id, shutting_down());
         }
     }
 

@@ -130,10 +130,12 @@ impl<T: DeserializeOwned + 'static, E: ServiceError> Download<T, E> {
                 Poll::Ready(Some(Err(StreamError::Job(error)))) => stage.fail(error),
                 last @ Poll::Ready(None | Some(Err(_))) => return last,
                 // Both directions are polled each time, so that neither starves the other.
-                item => match transfer.poll_failure(cx) {
-                    Poll::Ready(error) => return Poll::Ready(Some(Err(error))),
-                    Poll::Pending => return item,
-                },
+                item @ (Poll::Pending | Poll::Ready(Some(Ok(_)))) => {
+                    match transfer.poll_failure(cx) {
+                        Poll::Ready(error) => return Poll::Ready(Some(Err(error))),
+                        Poll::Pending => return item,
+                    }
+                }
             }
         }
         let Stage::Failing(transfer, error) = stage else {
