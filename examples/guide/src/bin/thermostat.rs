@@ -1,58 +1,32 @@
 use std::env;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use nacp::{HandlerError, NApp};
-use tokio::sync::watch;
-
-#[nacp::service(cancel)]
-trait Thermostat {
-    /// Follows the target temperature.
-    async fn target(&self) -> Result<watch::Receiver<u32>, HandlerError>;
-    /// Changes it.
-    async fn set(&self, degrees: u32) -> Result<(), HandlerError>;
-}
-
-struct Control(watch::Sender<u32>);
-
-impl Thermostat for Control {
-    async fn target(&self) -> Result<watch::Receiver<u32>, HandlerError> {
-        Ok(self.0.subscribe())
-    }
-
-    async fn set(&self, degrees: u32) -> Result<(), HandlerError> {
-        // Unlike `send`, this also keeps the value while nobody watches.
-        self.0.send_replace(degrees);
-        Ok(())
-    }
-}
-
-async fn serve(address: &str, degrees: u32) -> anyhow::Result<()> {
-    let control = NApp::builder("control")
-        .handlers(Control(watch::Sender::new(degrees)).into_handlers())
-        .listen(address)
-        .start()
-        .await?;
-    println!("control listens on {}", control.listen_addresses()[0]);
-    tokio::signal::ctrl_c().await?;
-    control.drain(Duration::from_secs(30)).await;
-    println!("control has stopped");
-    Ok(())
-}
-
-async fn follow(address: &str) -> anyhow::Result<()> {
-    let app = NApp::builder("heater/*").start().await?;
-    app.connect(format!("control@{address}")).forever()?;
-    let mut target = ThermostatClient::new(&app, "control").target();
-    loop {
-        println!("heating to {}", target.recv().await?);
-    }
-}
+use anyhow::Context as _;
+use nacp::connection::Tls;
+use nacp::{AppId, HandlerError, NApp};
+use tokio::time::sleep;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    match &Vec::from_iter(env::args())[1..] {
-        [address, degrees] => serve(address, degrees.parse()?).await,
-        [address] => follow(address).await,
-        _ => anyhow::bail!("usage: thermostat ADDRESS [DEGREES]"),
+    let gateway = env::args().nth(1).context("missing GATEWAY")?;
+    let degrees = Arc::new(AtomicU32::new(18));
+    let set = async |degrees: Arc<AtomicU32>, target: u32| {
+        degrees.store(target, Relaxed);
+        Ok::<_, HandlerError>(())
+    };
+    let thermostat = NApp::builder("thermostat")
+        .tls(Tls::from_folder(".", "thermostat"))
+        .ability("set", (Arc::clone(&degrees), set))
+        .start()
+        .await?;
+    thermostat.connect(gateway).forever()?;
+    thermostat.wait_online(&AppId::new("gateway")?).await?;
+    println!("thermostat is connected");
+
+    loop {
+        thermostat.emit("temperature:kitchen", &degrees.load(Relaxed))?;
+        sleep(Duration::from_millis(500)).await;
     }
 }
