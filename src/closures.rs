@@ -210,10 +210,14 @@ where
     E: Into<HandlerError> + Send + 'static,
 {
     async fn run(&self, ctx: JobContext, payload: Payload) -> Result<Payload, HandlerError> {
-        let args = decode(&ctx.invocation, &payload)?;
-        drop(payload);
-        let form = ctx.form();
-        encode(form, (self.closure)(ctx, args).await)
+        let (form, running) = {
+            // A future keeps room for each variable in scope that has been borrowed, and a job may be idle for long.
+            let (ctx, payload) = (ctx, payload);
+            let args = decode(&ctx.invocation, &payload)?;
+            drop(payload);
+            (ctx.form(), (self.closure)(ctx, args))
+        };
+        encode(form, running.await)
     }
 }
 

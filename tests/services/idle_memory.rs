@@ -45,11 +45,11 @@ fn an_idle_watch_on_a_shared_connection_takes_at_most_5_kib() {
 
 /// This includes the link's state for streams, and the growth of the in-memory pipe.
 #[test]
-fn an_idle_watch_on_its_own_connection_takes_at_most_5250_bytes() {
+fn an_idle_watch_on_its_own_connection_takes_at_most_5_kib() {
     let server = Server::start();
     let apps = Vec::from_iter((0..COUNT).map(|number| server.connect(number)));
     let bytes = server.bytes_each(apps.iter().cloned().map(open_watch));
-    assert!(bytes <= 5250, "{bytes} bytes");
+    assert!(bytes <= 5 << 10, "{bytes} bytes");
 }
 
 async fn open_watch(app: NApp) -> Watch<Bytes, HandlerError> {

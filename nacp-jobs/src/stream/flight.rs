@@ -90,8 +90,8 @@ impl Flight {
 
     pub(super) fn push(&mut self, segment: InFlight) {
         self.bytes += segment.content.len() as u64;
-        // A link with one watch never needs a second slot.
-        if self.segments.is_empty() {
+        // A link with one watch needs only two slots: for its first segment, and for a value.
+        if self.segments.len() < 2 {
             self.segments.reserve_exact(1);
         }
         self.segments.push_back(segment);

@@ -20,6 +20,8 @@ pub(super) struct Ledger {
     unused_steps: Account,
     /// The bytes by which the pairs are below [`MIN_PAIR`].
     headroom: Account,
+    /// The parent of the sums that matter only for each app, since a root account is larger. Its own sum is not used.
+    per_app: Account,
     apps: HashMap<AppId, Share>,
 }
 
@@ -102,9 +104,9 @@ impl Ledger {
     pub(super) fn share(&mut self, app: &AppId) -> &Share {
         self.apps.entry(app.clone()).or_insert_with(|| Share {
             unused_credit: self.unused_credit.part(),
-            buffered: Account::default(),
-            hoard: Account::default(),
-            items: Account::default(),
+            buffered: self.per_app.part(),
+            hoard: self.per_app.part(),
+            items: self.per_app.part(),
         })
     }
 

@@ -42,6 +42,9 @@ pub(super) struct Route {
 
 impl Route {
     pub(super) fn push(&mut self, owner: StreamOwner) {
+        if self.turns.capacity() == 0 {
+            self.turns.reserve_exact(1);
+        }
         self.turns.push_back(owner);
     }
 
@@ -178,7 +181,8 @@ impl Streams {
                 && let Some(entry) = self.entries.change(*owner)
             {
                 entry.pair.handle_acknowledged(span);
-                if !span.data.is_empty() {
+                // The next value of a watch will find a dead connection, and until then nothing waits for it here.
+                if !span.data.is_empty() && !entry.is_watch() {
                     route.pace.handle_data(io, app, *owner);
                 }
             }

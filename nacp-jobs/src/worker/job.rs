@@ -63,9 +63,9 @@ pub(super) struct Detail {
     pub(super) progress: Option<Payload>,
     pub(super) next_part: u64,
     /// The reason while the job is quarantined, and when a caller was first given it.
-    pub(super) quarantine: Option<(String, Option<Instant>)>,
+    pub(super) quarantine: Option<Box<(String, Option<Instant>)>>,
     /// The response with which the job is about to be committed or discarded.
-    pub(super) answer: Option<Answer>,
+    pub(super) answer: Option<Box<Answer>>,
     pub(super) outcome: Option<Box<Finished>>,
     /// Settles when an early response is committed or, without a key, acknowledged.
     pub(super) on_response: Option<Token>,
@@ -141,6 +141,10 @@ impl Job {
         self.detail.get_or_insert_default()
     }
 
+    pub(super) fn set_answer(&mut self, answer: Answer) {
+        self.detail().answer = Some(Box::new(answer));
+    }
+
     pub(super) fn job_key(&self) -> Option<JobKey> {
         Some(JobKey {
             key: self.key.clone()?,
@@ -167,7 +171,11 @@ impl Job {
             return None;
         }
         Some(Ending {
-            answer: detail.answer.clone().unwrap_or_else(shutting_down),
+            answer: detail
+                .answer
+                .as_deref()
+                .cloned()
+                .unwrap_or_else(shutting_down),
             parts: detail.next_part,
             reports: None,
         })

@@ -53,7 +53,7 @@ impl Worker {
     pub(super) fn discard(&mut self, io: &mut Io, id: JobId, answer: Answer) {
         if let Some(job) = self.jobs.get_mut(id) {
             let request = job.header.id.clone();
-            job.detail().answer = Some(answer.clone());
+            job.set_answer(answer.clone());
             io.emit(Effect::Skipped { request, answer });
             self.apply(io, id, Input::Discard);
         }
@@ -157,13 +157,13 @@ impl Worker {
         let job = self.jobs.get_mut(id)?;
         if !from.has_run() {
             let (request, answer) = (job.header.id.clone(), failure::aborted());
-            job.detail().answer = Some(answer.clone());
+            job.set_answer(answer.clone());
             io.emit(Effect::Skipped { request, answer });
         }
         if from == State::Stopping(Stop::Timeout) {
-            job.detail().answer = Some(failure::timed_out());
+            job.set_answer(failure::timed_out());
         }
-        let answer = job.detail().answer.clone()?;
+        let answer = job.detail().answer.as_deref()?.clone();
         let verdict = job.verdict(&answer);
         if verdict == Verdict::Failed {
             log_failure(job, &answer);
@@ -196,7 +196,7 @@ impl Worker {
             attempt.release(io, &job.header.from);
             self.hubs.remove(&job);
         }
-        let answer = detail.answer.unwrap_or_else(|| {
+        let answer = detail.answer.map(|it| *it).unwrap_or_else(|| {
             Failure::new("another worker has taken over this job")
                 .unavailable()
                 .rejected()
@@ -246,7 +246,8 @@ impl Worker {
     /// Gives the readers of a quarantined job the reason.
     pub(super) fn report_quarantine(&mut self, io: &mut Io, id: JobId) {
         let job = self.jobs.get_mut(id);
-        let Some((reason, reported)) = job.and_then(|job| job.detail().quarantine.as_mut()) else {
+        let Some((reason, reported)) = job.and_then(|job| job.detail().quarantine.as_deref_mut())
+        else {
             return;
         };
         let answer = Failure::new(format!("quarantined: {reason}"))
@@ -260,7 +261,7 @@ impl Worker {
 
     pub(super) fn quarantine(&mut self, io: &mut Io, id: JobId, reason: String) {
         if let Some(job) = self.jobs.get_mut(id) {
-            job.detail().quarantine = Some((reason, None));
+            job.detail().quarantine = Some(Box::new((reason, None)));
             self.apply(io, id, Input::Quarantine);
         }
     }

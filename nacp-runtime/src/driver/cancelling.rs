@@ -20,39 +20,46 @@ pub(super) struct Cancelling {
 }
 
 impl Handler for Cancelling {
-    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
+    // An `async fn` would keep room for the argument in every idle watch.
+    fn call(
+        &self,
+        invocation: Invocation,
+        argument: Payload,
+    ) -> impl Future<Output = Answer> + Send {
         let mut handling = self.handler.call_unguarded(invocation.clone(), argument);
-        if invocation.key().is_some() {
-            return handling.await;
-        }
-        let mut abandoned: Option<BoxFuture<'_, ()>> = None;
-        let returned = poll_fn(|cx| {
-            if abandoned
-                .as_mut()
-                .is_some_and(|it| it.poll_unpin(cx).is_ready())
-            {
-                return Poll::Ready(None);
+        async move {
+            if invocation.key().is_some() {
+                return handling.await;
             }
-            match handling.poll_unpin(cx) {
-                // A handler that does not wait needs no timer.
-                Poll::Pending if abandoned.is_none() => abandoned
-                    .insert(abandonment(&invocation))
-                    .poll_unpin(cx)
-                    .map(|()| None),
-                Poll::Pending => Poll::Pending,
-                Poll::Ready(answer) => Poll::Ready(Some(answer)),
+            let mut abandoned: Option<BoxFuture<'_, ()>> = None;
+            let returned = poll_fn(|cx| {
+                if abandoned
+                    .as_mut()
+                    .is_some_and(|it| it.poll_unpin(cx).is_ready())
+                {
+                    return Poll::Ready(None);
+                }
+                match handling.poll_unpin(cx) {
+                    // A handler that does not wait needs no timer.
+                    Poll::Pending if abandoned.is_none() => abandoned
+                        .insert(abandonment(&invocation))
+                        .poll_unpin(cx)
+                        .map(|()| None),
+                    Poll::Pending => Poll::Pending,
+                    Poll::Ready(answer) => Poll::Ready(Some(answer)),
+                }
+            });
+            if let Some(answer) = returned.await {
+                return answer;
             }
-        });
-        if let Some(answer) = returned.await {
-            return answer;
-        }
-        // What follows an early response was never waited for. A job with streams cannot send one.
-        if invocation.run.has_responded() && !self.has_streams {
-            handling.await
-        } else if invocation.has_expired() {
-            Failure::deadline_exceeded()
-        } else {
-            Failure::new("the handler was cancelled").failed()
+            // What follows an early response was never waited for. A job with streams cannot send one.
+            if invocation.run.has_responded() && !self.has_streams {
+                handling.await
+            } else if invocation.has_expired() {
+                Failure::deadline_exceeded()
+            } else {
+                Failure::new("the handler was cancelled").failed()
+            }
         }
     }
 }

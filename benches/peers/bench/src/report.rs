@@ -13,7 +13,7 @@ const LIMITS: [(PeerId, &str, f64); 11] = [
     (PeerId::NacpStream, "s3_server_mib", 64.0),
     (PeerId::NacpStream, "s4_client_kib", 4.0),
     (PeerId::NacpStream, "s4_server_kib", 4.0),
-    (PeerId::Nacp, "v1_server_kib", 6.5),
+    (PeerId::Nacp, "v1_server_kib", 5.0),
     (PeerId::Nacp, "v2_server_kib", 5.0),
     (PeerId::Nacp, "w9_writes", 2.1),
     (PeerId::Nacp, "w10_writes", 2.1),

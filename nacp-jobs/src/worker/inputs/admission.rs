@@ -156,7 +156,7 @@ impl Worker {
             let reported = job
                 .detail()
                 .quarantine
-                .as_ref()
+                .as_deref()
                 .and_then(|(_, reported)| *reported);
             if may_control
                 && keyed.mode.is_none()

@@ -135,7 +135,7 @@ impl Worker {
         else {
             return io.settle(token, Err(Undelivered::Discarded));
         };
-        job.detail().answer = Some(Answer::ok(result));
+        job.set_answer(Answer::ok(result));
         job.detail().on_response = Some(token);
         self.apply(io, id, Input::Succeed);
     }
@@ -155,7 +155,7 @@ impl Worker {
             return;
         };
         if answer.result().is_some() {
-            job.detail().answer = Some(answer);
+            job.set_answer(answer);
             return self.apply(io, id, Input::Succeed);
         }
         let failure = Failure::read(answer.payload());
@@ -169,7 +169,7 @@ impl Worker {
             return self.quarantine(io, id, reason);
         }
         if job.state.on(Input::Fail) == Some(State::Committing) {
-            job.detail().answer = Some(if job.is_aborted() {
+            job.set_answer(if job.is_aborted() {
                 failure::after_abort(answer)
             } else {
                 answer
