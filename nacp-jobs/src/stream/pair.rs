@@ -29,7 +29,7 @@ pub(super) struct Pair {
     is_open: bool,
     /// Whether it has sent or acknowledged a segment.
     is_confirmed: bool,
-    /// Whether the handler has begun, as far as the caller knows or is to be told.
+    /// Whether the handler has begun, as far as the caller knows. A worker reports it in each segment.
     has_started: bool,
     stops: bool,
     cancels: bool,
