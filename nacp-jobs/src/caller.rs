@@ -371,12 +371,6 @@ impl Caller {
         true
     }
 
-    pub(crate) fn pin(&mut self, id: CallId) {
-        if let Some(call) = self.calls.get_mut(&id) {
-            call.is_pinned = true;
-        }
-    }
-
     fn abort(&mut self, io: &mut Io, id: CallId) {
         let Some(call) = self.calls.get_mut(&id) else {
             return;

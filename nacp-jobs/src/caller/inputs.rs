@@ -14,6 +14,9 @@ pub(crate) trait CallerInputs: Send + Sync {
     /// Returns whether a shutdown must wait for a worker to confirm a released job.
     fn delays_shutdown(&self, io: &Io) -> bool;
 
+    /// Reports a call's first segment, after which no other worker can run it.
+    fn handle_streams_begun(&mut self, io: &mut Io, id: CallId);
+
     /// Reports that a call's streams have ended. They have reported any failure.
     fn handle_streams_ended(&mut self, id: CallId);
 
@@ -81,6 +84,18 @@ impl CallerInputs for Caller {
 
     fn delays_shutdown(&self, io: &Io) -> bool {
         self.has_unconfirmed(io)
+    }
+
+    fn handle_streams_begun(&mut self, io: &mut Io, id: CallId) {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        call.is_pinned = true;
+        // Behind a gateway, the abort may have overtaken its request.
+        if call.abort.is_some() && call.state.has_request() && io.node.here(call.worker()).is_none()
+        {
+            self.abort(io, id);
+        }
     }
 
     fn handle_streams_ended(&mut self, id: CallId) {

@@ -80,6 +80,14 @@ fn every_seed_brings_its_watches_up_to_date() {
     );
 }
 
+/// About one seed in 7,000 reaches this.
+#[test]
+fn a_streams_abort_that_overtakes_its_request_at_a_gateway_is_repeated() {
+    for seed in [11_798, 14_425, 15_215] {
+        World::new(seed, false).run();
+    }
+}
+
 #[test]
 fn a_seed_determines_its_records() {
     for seed in 0..5 {
