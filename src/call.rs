@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use nacp_proto::Payload;
-use nacp_runtime::{Outgoing, OutgoingCall, RequestError, request_options};
+use nacp_runtime::{DetachedCall, Outgoing, OutgoingCall, RequestError, request_options};
 use serde::de::DeserializeOwned;
 
 /// A future for an ability's result. The request is sent on the first poll or, under backpressure, in call order once the
@@ -48,6 +48,14 @@ impl<R: DeserializeOwned> Future for Request<R> {
     }
 }
 
+impl<R> TryFrom<Request<R>> for DetachedCall {
+    type Error = RequestError;
+
+    fn try_from(request: Request<R>) -> Result<Self, RequestError> {
+        request.call.try_into()
+    }
+}
+
 impl<R> fmt::Debug for Request<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Request").finish_non_exhaustive()
@@ -63,6 +71,14 @@ pub struct RawRequest {
 
 impl RawRequest {
     request_options!(call: timeout, header, headers, within);
+}
+
+impl TryFrom<RawRequest> for DetachedCall {
+    type Error = RequestError;
+
+    fn try_from(request: RawRequest) -> Result<Self, RequestError> {
+        request.call.try_into()
+    }
 }
 
 impl Future for RawRequest {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use nacp_proto::RequestKind;
-use nacp_runtime::{Outgoing, OutgoingJob, Route};
+use nacp_runtime::{DetachedCall, Outgoing, OutgoingJob, Route};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -101,6 +101,14 @@ impl<R: DeserializeOwned + 'static, J: 'static> IntoFuture for AnyRequest<R, J> 
     fn into_future(self) -> Self::IntoFuture {
         let result = self.job.dispatch_and_wait();
         Box::pin(result.map(|result| Ok(result?.decode()?)))
+    }
+}
+
+impl<R> TryFrom<AnyRequest<R>> for DetachedCall {
+    type Error = RequestError;
+
+    fn try_from(request: AnyRequest<R>) -> Result<Self, RequestError> {
+        request.job.try_into()
     }
 }
 

@@ -7,7 +7,7 @@ use nacp_bus::{Event, ListenerId, Pattern};
 use nacp_jobs::wire::JOIN;
 use nacp_link::{LinkInfo, NodeInfo, Totals, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, PayloadError, Signal, Text};
-use nacp_runtime::{Driver, Outgoing, Route, cooperate_on_error, now};
+use nacp_runtime::{DetachedCall, Driver, Outgoing, Route, cooperate_on_error, now};
 use serde::Serialize;
 
 use crate::{
@@ -245,6 +245,16 @@ impl NApp {
     /// Once awaited: [`RequestError`].
     pub fn request_raw(&self, to: impl IntoAppId, name: &str, payload: Payload) -> RawRequest {
         let call = self.outgoing(to, name, Ok(payload)).into();
+        RawRequest { call }
+    }
+
+    /// Makes a call that was [detached](DetachedCall), here or in an earlier process, and returns the result undecoded.
+    ///
+    /// # Errors
+    ///
+    /// Once awaited: [`RequestError`].
+    pub fn request_detached(&self, call: DetachedCall) -> RawRequest {
+        let call = call.attach(&self.route);
         RawRequest { call }
     }
 

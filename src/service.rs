@@ -20,7 +20,9 @@ mod job;
 #[doc(hidden)]
 pub mod source_error;
 
-pub use nacp_runtime::{Download, MethodCall, ServiceError, Source, Untyped, Upload, Watch};
+pub use nacp_runtime::{
+    DetachedCall, Download, MethodCall, ServiceError, Source, Untyped, Upload, Watch,
+};
 // Generated code uses these, so that its crate need not depend on them.
 #[doc(hidden)]
 pub use serde;

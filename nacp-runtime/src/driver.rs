@@ -66,7 +66,8 @@ use crate::pending::Pending;
 use crate::serving::{Serving, handlers::Handlers};
 pub use call::Call;
 pub use client::{
-    Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload, Watch,
+    DetachedCall, Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload,
+    Watch,
 };
 use deferred::Deferred;
 pub use fabric::{Arrivals, Fabric};

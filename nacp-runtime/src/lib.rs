@@ -42,10 +42,10 @@ pub use connect_error::{ConnectError, CredentialError};
 pub use dialler::attempt::Dial;
 pub use dialler::supplier::Supplier;
 pub use driver::{
-    Arrivals, ByteWriter, Call, Download, Driver, EventStream, Fabric, Handler, HandlerKind,
-    Incoming, Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall, OutgoingJob,
-    QueuedRequest, Receiver, Registration, Route, Sender, Source, StreamReader, StreamWriter,
-    Upload, Watch,
+    Arrivals, ByteWriter, Call, DetachedCall, Download, Driver, EventStream, Fabric, Handler,
+    HandlerKind, Incoming, Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall,
+    OutgoingJob, QueuedRequest, Receiver, Registration, Route, Sender, Source, StreamReader,
+    StreamWriter, Upload, Watch,
 };
 pub use error::checkpoint::CheckpointError;
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};

@@ -1,5 +1,6 @@
 //! Requests before they are sent: their destinations and options, and the futures that send them.
 
+mod detached;
 mod download;
 mod header_function;
 mod method_call;
@@ -12,6 +13,7 @@ mod transfer;
 mod upload;
 mod watch;
 
+pub use detached::DetachedCall;
 pub use download::Download;
 pub use method_call::MethodCall;
 pub use outgoing::Outgoing;

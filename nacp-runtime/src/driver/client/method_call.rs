@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 
 use serde::de::DeserializeOwned;
 
+use super::detached::DetachedCall;
 use super::outgoing::Outgoing;
 use super::outgoing_call::OutgoingCall;
 use crate::{CallError, HandlerError, RequestError, ServiceError, request_options};
@@ -39,6 +40,14 @@ impl<R, E> From<Outgoing> for MethodCall<R, E> {
 impl<R, E> From<MethodCall<R, E>> for Outgoing {
     fn from(method: MethodCall<R, E>) -> Self {
         method.call.outgoing
+    }
+}
+
+impl<R, E> TryFrom<MethodCall<R, E>> for DetachedCall {
+    type Error = RequestError;
+
+    fn try_from(method: MethodCall<R, E>) -> Result<Self, RequestError> {
+        method.call.try_into()
     }
 }
 

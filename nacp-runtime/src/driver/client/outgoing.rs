@@ -81,7 +81,7 @@ impl Outgoing {
     }
 
     #[inline]
-    fn encoded(
+    pub(super) fn encoded(
         route: &Arc<Route>,
         to: Option<Result<AppId, AppIdError>>,
         name: &str,

@@ -43,6 +43,10 @@ impl OutgoingCall {
         Self { stage, outgoing }
     }
 
+    pub(super) const fn is_new(&self) -> bool {
+        matches!(self.stage, Stage::New { .. })
+    }
+
     #[inline]
     fn send(&mut self, keeps_content: bool) -> Stage {
         let outgoing = &mut self.outgoing;

@@ -124,7 +124,7 @@ impl OutgoingJob {
         Ok(submission)
     }
 
-    fn check(&self) -> Result<(), RequestError> {
+    pub(super) fn check(&self) -> Result<(), RequestError> {
         if self.key.as_ref().is_some_and(|key| !is_key(key)) {
             return Err(RequestError::Key);
         }
