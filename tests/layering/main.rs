@@ -58,8 +58,12 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("nacp-fabric-nats", &["nacp"]),
+    ("nacp-spool", &["nacp"]),
     ("nacp-js", &[]),
-    ("nacp-cli", &["nacp", "nacp-fabric-nats", "nacp-js"]),
+    (
+        "nacp-cli",
+        &["nacp", "nacp-fabric-nats", "nacp-js", "nacp-spool"],
+    ),
     (
         "nacp-fuzz",
         &[
@@ -68,6 +72,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nacp-jobs",
             "nacp-link",
             "nacp-proto",
+            "nacp-spool",
             "nacp-test-support",
             "nacp-transport-tcp",
         ],
@@ -82,7 +87,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nacp-transport-tcp",
         ],
     ),
-    ("nacp-guide", &["nacp"]),
+    ("nacp-guide", &["nacp", "nacp-spool"]),
     (
         "nacp-call-path",
         &[

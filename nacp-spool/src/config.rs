@@ -1,0 +1,71 @@
+//! The settings that the rules depend on.
+
+use std::time::Duration;
+
+/// What a send does when its destination has reached a cap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum Overflow {
+    /// The send waits, in order, until records are delivered or dead letters are deleted.
+    #[default]
+    Wait,
+    /// The send fails with [`SendError::Full`](crate::SendError::Full).
+    Refuse,
+    /// The send succeeds, and evicts the oldest dead letters and then the oldest records, with a [warning](crate::Warning).
+    Evict,
+}
+
+/// The fields after `sync_interval` are not options. The simulation shrinks them, so that a short run reaches every limit.
+#[derive(Debug, Clone)]
+pub(crate) struct Config {
+    pub(crate) max_records: u64,
+    pub(crate) max_bytes: u64,
+    pub(crate) overflow: Overflow,
+    pub(crate) window: usize,
+    pub(crate) is_ordered: bool,
+    pub(crate) timeout: Duration,
+    pub(crate) sync_interval: Option<Duration>,
+    /// The size at which a segment is full, unless `max_bytes` is small.
+    pub(crate) segment_bytes: u32,
+    /// The space that is held back, so that records can be moved on a full disk.
+    pub(crate) reserve_bytes: u32,
+    /// How many failed records of a destination have a timer of their own, unless the window is larger.
+    pub(crate) timed_retries: usize,
+}
+
+impl Config {
+    pub(crate) const MAX_WINDOW: usize = 4096;
+    pub(crate) const MAX_DESTINATIONS: usize = 1024;
+
+    /// Space returns a segment at a time, so a segment is a small part of the cap.
+    pub(crate) fn segment_limit(&self) -> u32 {
+        let share = (self.max_bytes / 16).max(64 << 10);
+        u32::try_from(share).map_or(self.segment_bytes, |it| it.min(self.segment_bytes))
+    }
+
+    pub(crate) const fn calls_in_flight(&self) -> usize {
+        if self.is_ordered { 1 } else { self.window }
+    }
+
+    /// Returns how many removals may be unsaved when a call starts. A crash repeats those, and the calls in flight.
+    pub(crate) const fn unsaved_removals(&self) -> usize {
+        if self.is_ordered { 0 } else { 3 * self.window }
+    }
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            max_records: 20_000_000,
+            max_bytes: 4 << 30,
+            overflow: Overflow::Wait,
+            window: 256,
+            is_ordered: false,
+            timeout: Duration::from_secs(60),
+            sync_interval: None,
+            segment_bytes: 4 << 20,
+            reserve_bytes: 256 << 10,
+            timed_retries: 1024,
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Runs the engine on tokio. One task makes the calls and arms the timer, and each turn of the engine runs on a blocking thread.
+//!
+//! What arrives during a turn forms the next one, which is how concurrent sends share a sync.
+
+mod calls;
+mod handle;
+#[cfg(feature = "metrics")]
+mod metrics;
+mod report;
+mod turn;
+
+use std::future::{pending, poll_fn};
+use std::path::Path;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use nacp::NApp;
+use nacp::monitor::{LinkState, LinkWatch};
+use tokio::sync::watch;
+use tokio::task::{spawn_blocking, yield_now};
+use tokio::time::{sleep, sleep_until};
+
+pub(crate) use self::calls::Hooks;
+pub(crate) use self::handle::Handle;
+pub use self::report::Warning;
+
+use self::calls::Calls;
+use self::handle::{Inbox, State};
+use self::report::Reporter;
+use self::turn::{Core, Input, Output};
+use crate::config::Config;
+use crate::effect::Effect;
+use crate::error::OpenErrorKind;
+
+/// A spool that was just dropped, or the process that a deploy replaces, releases the lock within moments.
+const LOCK_ATTEMPTS: u32 = 100;
+const LOCK_DELAY: Duration = Duration::from_millis(20);
+
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
+
+pub(crate) async fn start(
+    app: NApp,
+    path: &Path,
+    config: Config,
+    hooks: Hooks,
+) -> Result<Handle, OpenErrorKind> {
+    let core = open(path, &config).await?;
+    let (state, watched) = watch::channel(State::new(core.status()));
+    let inbox = Arc::new(Inbox::default());
+    let handle = Handle::new(&app, &inbox, watched, hooks.headers.is_some());
+    let driver = Driver {
+        links: Some(app.watch_links()),
+        reporter: Reporter::new(&app, path),
+        calls: Calls::new(app, hooks),
+        inputs: Vec::new(),
+        inbox,
+        state,
+    };
+    tokio::spawn(driver.run(core));
+    Ok(handle)
+}
+
+async fn open(path: &Path, config: &Config) -> Result<Box<Core>, OpenErrorKind> {
+    for _ in 0..LOCK_ATTEMPTS {
+        let (path, config, now) = (path.to_owned(), config.clone(), now());
+        let opened = spawn_blocking(move || Core::open(now, &path, config)).await;
+        match opened.map_err(|error| crate::StorageError::of(error.into()))? {
+            Err(OpenErrorKind::Locked) => sleep(LOCK_DELAY).await,
+            opened => return opened,
+        }
+    }
+    Err(OpenErrorKind::Locked)
+}
+
+struct Driver {
+    inbox: Arc<Inbox>,
+    state: watch::Sender<State>,
+    calls: Calls,
+    /// `None` once the app has terminated.
+    links: Option<LinkWatch>,
+    reporter: Reporter,
+    /// What the next turn takes.
+    inputs: Vec<Input>,
+}
+
+impl Driver {
+    async fn run(mut self, mut core: Box<Core>) {
+        loop {
+            let is_closing = self.inbox.take(&mut self.inputs);
+            let (inputs, now) = (std::mem::take(&mut self.inputs), now());
+            let turn = spawn_blocking(move || core.turn(now, inputs, is_closing));
+            let Ok((next, output)) = self.beside_calls(turn).await else {
+                return tracing::debug!("the spool stops with its runtime");
+            };
+            let (deadline, confirmed) = (output.deadline, self.apply(output));
+            let Some(next) = next else { return };
+            core = next;
+            // Otherwise the first of the senders to return would get a sync to itself.
+            if confirmed > 1 {
+                yield_now().await;
+            }
+            self.wait(deadline).await;
+        }
+    }
+
+    /// Waits for `future`, while the calls proceed.
+    async fn beside_calls<F: Future + Unpin>(&mut self, mut future: F) -> F::Output {
+        poll_fn(|cx| {
+            self.calls.poll(cx, &mut self.inputs);
+            std::pin::Pin::new(&mut future).poll(cx)
+        })
+        .await
+    }
+
+    /// Returns the number of sends that it has settled.
+    fn apply(&mut self, output: Output) -> usize {
+        self.state.send_modify(|state| {
+            (state.status, state.closed) = (output.status, output.closed);
+        });
+        let mut settled = 0;
+        for effect in output.effects {
+            match effect {
+                Effect::Settle(ticket, result) => {
+                    settled += 1;
+                    drop(ticket.send(result));
+                }
+                Effect::Call(attempt) => self.calls.push(attempt),
+                Effect::Notify(destination, notice) => {
+                    self.reporter.report(now(), destination.as_ref(), &notice);
+                }
+            }
+        }
+        output.replies.into_iter().for_each(|reply| reply());
+        self.reporter.publish(&self.state.borrow().status);
+        settled
+    }
+
+    /// Waits until there is something for a turn to do.
+    async fn wait(&mut self, deadline: Option<Instant>) {
+        let calls = poll_fn(|cx| {
+            self.calls.poll(cx, &mut self.inputs);
+            match self.inputs.is_empty() {
+                true => Poll::Pending,
+                false => Poll::Ready(()),
+            }
+        });
+        let timer = async {
+            match deadline {
+                Some(deadline) => sleep_until(deadline.into()).await,
+                None => pending().await,
+            }
+        };
+        let link = tokio::select! {
+            biased;
+            input = next_link_input(&mut self.links) => Some(input),
+            () = calls => None,
+            () = self.inbox.changed() => None,
+            () = timer => None,
+        };
+        if matches!(link, Some(Input::Terminated)) {
+            self.state.send_modify(|state| state.is_terminated = true);
+        }
+        self.inputs.extend(link);
+    }
+}
+
+async fn next_link_input(links: &mut Option<LinkWatch>) -> Input {
+    let Some(watch) = links else {
+        return pending().await;
+    };
+    while let Some(change) = watch.next().await {
+        if change.state == LinkState::Online {
+            return Input::Online(change.app, change.is_gateway);
+        }
+    }
+    *links = None;
+    Input::Terminated
+}
+
+/// Also runs if the runtime shuts down, so that no send waits for ever.
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.inbox.close();
+        self.inbox.take(&mut self.inputs);
+    }
+}

@@ -1,0 +1,149 @@
+//! Makes the attempts, with fresh headers, and judges how they end (specification, 19.3.1).
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use nacp::{Headers, NApp, Payload, RawRequest, RequestError, Undelivered};
+
+use super::turn::Input;
+use crate::effect::{Attempt, AttemptKey, Outcome};
+use crate::record::{Destination, ID_HEADER};
+use crate::schedule::Verdict;
+
+/// As for a client's header function.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A server chooses the text of an error, and a dead letter stores it.
+const MAX_ERROR_BYTES: usize = 1024;
+
+type Computed = Result<Headers, Box<dyn Error + Send + Sync>>;
+type HeaderFunction = Arc<dyn Fn(&Destination) -> BoxFuture<'static, Computed> + Send + Sync>;
+type Classifier = Box<dyn Fn(&RequestError) -> bool + Send + Sync>;
+
+/// The user's functions.
+#[derive(Default)]
+pub(crate) struct Hooks {
+    pub(crate) headers: Option<HeaderFunction>,
+    pub(crate) is_final: Option<Classifier>,
+}
+
+pub(super) struct Calls {
+    app: NApp,
+    hooks: Hooks,
+    /// Its futures are first polled, and so sent, in the order in which they were pushed.
+    running: FuturesUnordered<Running>,
+    /// The attempts that wait for their lane's headers. They share one result, which keeps their order.
+    waiting: HashMap<u32, Vec<Attempt>>,
+    computing: FuturesUnordered<BoxFuture<'static, (u32, Result<Headers, RequestError>)>>,
+}
+
+impl Calls {
+    pub(super) fn new(app: NApp, hooks: Hooks) -> Self {
+        Self {
+            app,
+            hooks,
+            running: FuturesUnordered::new(),
+            waiting: HashMap::new(),
+            computing: FuturesUnordered::new(),
+        }
+    }
+
+    pub(super) fn push(&mut self, attempt: Attempt) {
+        let Some(function) = &self.hooks.headers else {
+            return self.start(attempt, &Headers::new());
+        };
+        let lane = attempt.key.lane;
+        let waiting = self.waiting.entry(lane).or_default();
+        if waiting.is_empty() {
+            let headers = compute(Arc::clone(function), Destination::of(&attempt.call));
+            (self.computing).push(headers.map(move |it| (lane, it)).boxed());
+        }
+        waiting.push(attempt);
+    }
+
+    fn start(&self, Attempt { key, id, mut call }: Attempt, fresh: &Headers) {
+        call.headers.extend(fresh.clone());
+        call.headers.insert(ID_HEADER.to_owned(), id.to_string());
+        let request = self.app.request_detached(call);
+        self.running.push(Running { key, request });
+    }
+
+    /// Advances the calls, and adds the outcomes of those that have ended.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, inputs: &mut Vec<Input>) {
+        while let Poll::Ready(Some((lane, headers))) = self.computing.poll_next_unpin(cx) {
+            for attempt in self.waiting.remove(&lane).unwrap_or_default() {
+                match &headers {
+                    Ok(headers) => self.start(attempt, headers),
+                    Err(error) => inputs.push(self.outcome(attempt.key, Some(error))),
+                }
+            }
+        }
+        while let Poll::Ready(Some((key, result))) = self.running.poll_next_unpin(cx) {
+            inputs.push(self.outcome(key, result.as_ref().err()));
+        }
+    }
+
+    fn outcome(&self, key: AttemptKey, error: Option<&RequestError>) -> Input {
+        let text = |error: &RequestError| {
+            let text = error.to_string();
+            text[..text.floor_char_boundary(MAX_ERROR_BYTES)].into()
+        };
+        Input::Outcome(Outcome {
+            key,
+            verdict: error.map_or(Verdict::Delivered, |error| self.judge(error)),
+            error: error.map(text),
+        })
+    }
+
+    fn judge(&self, error: &RequestError) -> Verdict {
+        let is_unsent = matches!(error, RequestError::HeaderFunction(_))
+            || matches!(
+                error.undelivered(),
+                Some(Undelivered::NoRoute | Undelivered::Unreachable | Undelivered::Terminated)
+            );
+        let is_final = |ask: &Classifier| catch_unwind(AssertUnwindSafe(|| ask(error))).ok();
+        if is_unsent {
+            Verdict::Unreachable
+        } else if error.is_permanent()
+            || self.hooks.is_final.as_ref().and_then(is_final) == Some(true)
+        {
+            Verdict::Dead
+        } else if error.rejection().is_some() {
+            Verdict::Failed
+        } else {
+            Verdict::Unanswered
+        }
+    }
+}
+
+async fn compute(function: HeaderFunction, to: Destination) -> Result<Headers, RequestError> {
+    let computing = AssertUnwindSafe(async { function(&to).await }).catch_unwind();
+    let text = match tokio::time::timeout(HEADER_TIMEOUT, computing).await {
+        Ok(Ok(Ok(headers))) => return Ok(headers),
+        Ok(Ok(Err(error))) => error.to_string().into(),
+        Ok(Err(_)) => "it panicked".into(),
+        Err(_) => "it timed out".into(),
+    };
+    Err(RequestError::HeaderFunction(text))
+}
+
+struct Running {
+    key: AttemptKey,
+    request: RawRequest,
+}
+
+impl Future for Running {
+    type Output = (AttemptKey, Result<Payload, RequestError>);
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        self.request.poll_unpin(cx).map(|result| (self.key, result))
+    }
+}

@@ -1,0 +1,162 @@
+//! How a spool's clones reach its task.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use nacp::{AppId, NApp};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
+
+use super::turn::{Confirmation, Input, Question};
+use crate::engine::Engine;
+use crate::error::{SendError, SpoolError, StorageError};
+use crate::record::Destination;
+use crate::status::Status;
+
+/// Bounds the questions that a stalled disk lets pile up, including the cancelled ones.
+const MAX_QUESTIONS: usize = 16;
+
+/// What the task publishes after each turn.
+pub(crate) struct State {
+    pub(crate) status: Status,
+    pub(crate) is_terminated: bool,
+    pub(super) closed: Option<Result<(), StorageError>>,
+}
+
+impl State {
+    pub(super) const fn new(status: Status) -> Self {
+        Self {
+            status,
+            is_terminated: false,
+            closed: None,
+        }
+    }
+}
+
+/// Dropping it closes the spool.
+pub(crate) struct Handle {
+    app_id: AppId,
+    inbox: Arc<Inbox>,
+    state: watch::Receiver<State>,
+    questions: Arc<Semaphore>,
+    has_header_function: bool,
+}
+
+impl Handle {
+    pub(super) fn new(
+        app: &NApp,
+        inbox: &Arc<Inbox>,
+        state: watch::Receiver<State>,
+        has_header_function: bool,
+    ) -> Self {
+        Self {
+            app_id: app.app_id().clone(),
+            inbox: Arc::clone(inbox),
+            state,
+            questions: Arc::new(Semaphore::new(MAX_QUESTIONS)),
+            has_header_function,
+        }
+    }
+
+    pub(crate) const fn app_id(&self) -> &AppId {
+        &self.app_id
+    }
+
+    pub(crate) const fn has_header_function(&self) -> bool {
+        self.has_header_function
+    }
+
+    pub(crate) const fn state(&self) -> &watch::Receiver<State> {
+        &self.state
+    }
+
+    /// Queues the record at the first poll, without a wait that could reorder concurrent sends.
+    pub(crate) async fn send(&self, to: Destination, body: Vec<u8>) -> Result<(), SendError> {
+        let (ticket, confirmation) = oneshot::channel();
+        self.inbox.push(Input::Send(to, body, ticket));
+        confirmation.await.unwrap_or(Err(SendError::Closed))
+    }
+
+    pub(crate) async fn ask<R: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Engine<Confirmation>, Instant) -> Result<R, StorageError>
+        + Send
+        + 'static,
+    ) -> Result<R, SpoolError> {
+        let permit = Arc::clone(&self.questions).acquire_owned().await;
+        let (sender, answer) = oneshot::channel();
+        let question: Question = Box::new(move |engine, now| {
+            let result = work(engine, now);
+            Box::new(move || drop((sender.send(result), permit)))
+        });
+        self.inbox.push(Input::Ask(question));
+        Ok(answer.await.map_err(|_| SpoolError::Closed)??)
+    }
+
+    pub(crate) async fn close(&self) -> Result<(), SpoolError> {
+        self.inbox.close();
+        let mut state = self.state.clone();
+        let closed = state.wait_for(|state| state.closed.is_some()).await;
+        let result = closed.ok().and_then(|state| state.closed.clone());
+        Ok(result.ok_or(SpoolError::Closed)??)
+    }
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        self.inbox.close();
+    }
+}
+
+/// The inputs that the task has not taken yet. Each send in it has a future that waits, or is about to be discarded.
+#[derive(Default)]
+pub(super) struct Inbox {
+    queue: Mutex<Queue>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    inputs: Vec<Input>,
+    is_closed: bool,
+}
+
+impl Inbox {
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Once closed, it drops the input, which fails what waits for it.
+    fn push(&self, input: Input) {
+        let mut queue = self.lock();
+        if queue.is_closed {
+            return;
+        }
+        let inputs = &mut queue.inputs;
+        if inputs.len() == inputs.capacity() {
+            inputs.retain(|it| !matches!(it, Input::Send(.., ticket) if ticket.is_closed()));
+        }
+        inputs.push(input);
+        drop(queue);
+        self.changed.notify_one();
+    }
+
+    pub(super) fn close(&self) {
+        self.lock().is_closed = true;
+        self.changed.notify_one();
+    }
+
+    /// Moves the inputs to `inputs`. Returns whether they are the last.
+    pub(super) fn take(&self, inputs: &mut Vec<Input>) -> bool {
+        let mut queue = self.lock();
+        inputs.append(&mut std::mem::take(&mut queue.inputs));
+        queue.is_closed
+    }
+
+    /// Waits until there is something to take.
+    pub(super) async fn changed(&self) {
+        let is_idle = |queue: &Queue| queue.inputs.is_empty() && !queue.is_closed;
+        while is_idle(&self.lock()) {
+            self.changed.notified().await;
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Reporting through the `metrics` crate.
+
+use metrics::{Label, Unit, counter, describe_counter, describe_gauge, gauge};
+use nacp::AppId;
+
+use crate::status::Status;
+
+const REPORTS: &str = "nacp_spool_reports_total";
+const REASONS: [&str; 7] = [
+    "dead-letter",
+    "evicted",
+    "damaged",
+    "torn",
+    "full",
+    "storage",
+    "retry",
+];
+
+pub(super) struct Metrics {
+    labels: [Label; 2],
+    /// The gauges are looked up only when one changes.
+    published: Option<[u64; 4]>,
+}
+
+impl Metrics {
+    pub(super) fn new(app: &AppId, path: &str) -> Self {
+        describe_gauge!(
+            "nacp_spool_records",
+            "Spooled calls that wait or are in flight."
+        );
+        describe_gauge!("nacp_spool_bytes", Unit::Bytes, "Size of those calls.");
+        describe_gauge!("nacp_spool_dead_letters", "Stored dead letters.");
+        describe_gauge!(
+            "nacp_spool_dead_letter_bytes",
+            Unit::Bytes,
+            "Size of the dead letters."
+        );
+        describe_counter!(
+            REPORTS,
+            "Lost records, dead letters, retries and other warnings."
+        );
+        let labels = [("app", app.as_str()), ("path", path)];
+        let this = Self {
+            labels: labels
+                .map(|(name, value)| Label::new(name, std::sync::Arc::<str>::from(value))),
+            published: None,
+        };
+        // `rate()` cannot see the increase with which a series first appears.
+        REASONS.into_iter().for_each(|reason| this.count(reason, 0));
+        this
+    }
+
+    pub(super) fn count(&self, reason: &'static str, count: u64) {
+        let mut labels = self.labels.to_vec();
+        labels.push(Label::new("reason", reason));
+        counter!(REPORTS, labels).increment(count);
+    }
+
+    pub(super) fn publish(&mut self, status: &Status) {
+        let gauges = [
+            ("nacp_spool_records", status.records),
+            ("nacp_spool_bytes", status.bytes),
+            ("nacp_spool_dead_letters", status.dead_letters),
+            ("nacp_spool_dead_letter_bytes", status.dead_letter_bytes),
+        ];
+        let values = Some(gauges.map(|(_, value)| value));
+        if std::mem::replace(&mut self.published, values) != values {
+            for (name, value) in gauges {
+                gauge!(name, self.labels.iter()).set(value as f64);
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! The part of the driver that blocks on the disk.
+
+use std::path::Path;
+use std::time::Instant;
+use std::{io, iter};
+
+use nacp::AppId;
+use tokio::sync::oneshot;
+
+use crate::config::Config;
+use crate::disk::Disk as _;
+use crate::disk::folder::Folder;
+use crate::effect::{Effect, Outcome, Ticket};
+use crate::engine::Engine;
+use crate::error::{OpenErrorKind, SendError, StorageError};
+use crate::log::check_format;
+use crate::record::Destination;
+use crate::status::Status;
+
+pub(crate) type Confirmation = oneshot::Sender<Result<(), SendError>>;
+
+impl Ticket for Confirmation {
+    fn is_cancelled(&self) -> bool {
+        self.is_closed()
+    }
+}
+
+/// Works on the engine, and returns what delivers its result once the status shows it.
+pub(super) type Question = Box<dyn FnOnce(&mut Engine<Confirmation>, Instant) -> Reply + Send>;
+pub(super) type Reply = Box<dyn FnOnce() + Send>;
+
+pub(super) enum Input {
+    Send(Destination, Vec<u8>, Confirmation),
+    Ask(Question),
+    Outcome(Outcome),
+    /// An app has come online, and whether it is a gateway.
+    Online(AppId, bool),
+    Terminated,
+}
+
+pub(super) struct Output {
+    pub(super) effects: Vec<Effect<Confirmation>>,
+    pub(super) replies: Vec<Reply>,
+    pub(super) status: Status,
+    pub(super) deadline: Option<Instant>,
+    pub(super) closed: Option<Result<(), StorageError>>,
+}
+
+/// The engine, which is closed when this is dropped.
+pub(super) struct Core {
+    engine: Engine<Confirmation>,
+    is_closed: bool,
+}
+
+impl Core {
+    pub(super) fn open(
+        now: Instant,
+        path: &Path,
+        config: Config,
+    ) -> Result<Box<Self>, OpenErrorKind> {
+        Folder::create(path)?;
+        let mut folder = Folder::open(path)?;
+        // Before the lock file is created in what may be somebody else's folder.
+        check_format(&folder.list().map_err(StorageError::of)?)?;
+        folder.lock()?;
+        let seed = getrandom::u64().map_err(|error| StorageError::of(io::Error::from(error)))?;
+        Ok(Box::new(Self {
+            engine: Engine::open(now, Box::new(folder), config, seed)?,
+            is_closed: false,
+        }))
+    }
+
+    pub(super) fn status(&self) -> Status {
+        self.engine.status()
+    }
+
+    /// After a closing turn, the files are unlocked and no core is returned.
+    pub(super) fn turn(
+        mut self: Box<Self>,
+        now: Instant,
+        inputs: Vec<Input>,
+        is_closing: bool,
+    ) -> (Option<Box<Self>>, Output) {
+        let (engine, mut replies) = (&mut self.engine, Vec::new());
+        for input in inputs {
+            match input {
+                Input::Send(to, body, ticket) => engine.handle_send(now, to, body, ticket),
+                Input::Ask(question) => replies.push(question(engine, now)),
+                Input::Outcome(outcome) => engine.handle_outcome(now, outcome),
+                Input::Online(app, is_gateway) => engine.handle_online(&app, is_gateway),
+                Input::Terminated => engine.stop_delivering(),
+            }
+        }
+        if is_closing {
+            engine.stop_delivering();
+        }
+        engine.advance(now);
+        let output = Output {
+            closed: is_closing.then(|| engine.close()),
+            effects: iter::from_fn(|| engine.poll_effect()).collect(),
+            replies,
+            status: engine.status(),
+            deadline: engine.poll_timeout(),
+        };
+        self.is_closed = is_closing;
+        ((!is_closing).then_some(self), output)
+    }
+}
+
+/// A `main` that returns drops the task. Without this, the next start would repeat the last second's calls.
+impl Drop for Core {
+    fn drop(&mut self) {
+        if !self.is_closed
+            && !std::thread::panicking()
+            && let Err(error) = self.engine.close()
+        {
+            tracing::warn!(%error, "cannot save the spool at its close");
+        }
+    }
+}

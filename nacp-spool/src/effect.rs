@@ -1,0 +1,59 @@
+//! What the engine asks of its driver, and what it learns in return.
+
+use std::sync::Arc;
+
+use nacp::service::DetachedCall;
+
+use crate::error::{SendError, StorageError};
+use crate::log::Place;
+use crate::record::{CallId, Destination};
+use crate::schedule::Verdict;
+
+/// Stands for a send that waits for its result.
+pub(crate) trait Ticket {
+    fn is_cancelled(&self) -> bool;
+}
+
+#[derive(Debug)]
+pub(crate) enum Effect<T> {
+    /// A send is confirmed, or has failed.
+    Settle(T, Result<(), SendError>),
+    /// Make this call. Those of one lane start in the order of their effects.
+    Call(Attempt),
+    Notify(Option<Destination>, Notice),
+}
+
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub(crate) key: AttemptKey,
+    pub(crate) id: CallId,
+    pub(crate) call: DetachedCall,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AttemptKey {
+    pub(crate) lane: u32,
+    pub(crate) place: Place,
+}
+
+/// The end of an attempt. Only a delivery has no error.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(crate) key: AttemptKey,
+    pub(crate) verdict: Verdict,
+    pub(crate) error: Option<Arc<str>>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Notice {
+    Evicted(u64),
+    Damaged(u64),
+    /// So many files ended in an incomplete write.
+    Torn(u64),
+    DeadLetter(CallId, Arc<str>),
+    /// Sends have begun to wait for room, or to be refused.
+    Full,
+    Storage(StorageError),
+    /// A call has failed, and will be repeated.
+    Retrying(Arc<str>),
+}

@@ -1,0 +1,237 @@
+//! One destination: its store, its schedule, and the sends that wait for room.
+
+mod admission;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use self::admission::Admission;
+use crate::config::Config;
+use crate::dead_letter::DeadLetter;
+use crate::effect::{Attempt, AttemptKey, Effect, Notice, Outcome, Ticket};
+use crate::error::StorageError;
+use crate::log::{Entry, Load, Place, Store, Volume};
+use crate::record::Destination;
+use crate::schedule::{Schedule, Verdict};
+use crate::status::Status;
+
+/// The pause after a read has failed.
+const READ_DELAY: Duration = Duration::from_secs(1);
+
+/// What the lanes share.
+pub(crate) struct Context<T> {
+    pub(crate) now: Instant,
+    pub(crate) config: Config,
+    pub(crate) volume: Volume,
+    pub(crate) effects: VecDeque<Effect<T>>,
+}
+
+impl<T> Context<T> {
+    pub(crate) fn notify(&mut self, destination: Option<&Destination>, notice: Notice) {
+        let losses = &mut self.volume.losses;
+        if let Notice::Evicted(count) = notice {
+            losses.evicted = losses.evicted.saturating_add(count);
+        } else if let Notice::Damaged(count) = notice {
+            losses.damaged = losses.damaged.saturating_add(count);
+        }
+        if !matches!(
+            notice,
+            Notice::Evicted(0) | Notice::Damaged(0) | Notice::Torn(0)
+        ) {
+            (self.effects).push_back(Effect::Notify(destination.cloned(), notice));
+        }
+    }
+
+    /// Reports a failure of the disk, and passes the result on.
+    pub(crate) fn check<R>(&mut self, result: Result<R, StorageError>) -> Result<R, StorageError> {
+        result.inspect_err(|error| self.notify(None, Notice::Storage(error.clone())))
+    }
+}
+
+pub(crate) struct Lane<T> {
+    destination: Destination,
+    store: Store,
+    schedule: Schedule,
+    admission: Admission<T>,
+    /// The calls that have failed for good. They stay in flight until their dead letters are stored, which share a sync.
+    condemned: Vec<(Place, Arc<str>)>,
+    last_error: Option<Arc<str>>,
+    next_read: Option<Instant>,
+}
+
+impl<T: Ticket> Lane<T> {
+    pub(crate) fn new(destination: Destination, store: Store, config: &Config) -> Self {
+        Self {
+            destination,
+            store,
+            schedule: Schedule::new(config),
+            admission: Admission::new(),
+            condemned: Vec::new(),
+            last_error: None,
+            next_read: None,
+        }
+    }
+
+    pub(crate) const fn destination(&self) -> &Destination {
+        &self.destination
+    }
+
+    pub(crate) const fn store(&self) -> &Store {
+        &self.store
+    }
+
+    pub(crate) const fn store_mut(&mut self) -> &mut Store {
+        &mut self.store
+    }
+
+    pub(crate) fn is_unused(&self) -> bool {
+        !self.store.has_files() && !self.schedule.has_flights() && self.admission.is_empty()
+    }
+
+    pub(crate) fn add_to(&self, status: &mut Status) {
+        status.add(&self.destination, &self.store, self.last_error.as_ref());
+    }
+
+    pub(crate) fn handle_send(&mut self, body: Vec<u8>, ticket: T) {
+        self.admission.push(body, ticket);
+    }
+
+    pub(crate) fn handle_online(&mut self) {
+        self.schedule.handle_online();
+    }
+
+    pub(crate) fn handle_outcome(&mut self, cx: &mut Context<T>, outcome: Outcome) {
+        let (place, verdict) = (outcome.key.place, outcome.verdict);
+        self.last_error.clone_from(&outcome.error);
+        match outcome.error {
+            Some(error) if verdict == Verdict::Dead => return self.condemned.push((place, error)),
+            Some(error) => cx.notify(Some(&self.destination), Notice::Retrying(error)),
+            None => {
+                let len = self.schedule.len_in_flight(place).unwrap_or_default();
+                self.store.calls.remove(place, len);
+            }
+        }
+        self.schedule.finish(cx.now, place, verdict);
+    }
+
+    /// Stores the dead letters. A record whose letter cannot be stored is retried, like any other that has failed.
+    pub(crate) fn bury(&mut self, cx: &mut Context<T>) {
+        let condemned = std::mem::take(&mut self.condemned);
+        let mut entries = Vec::new();
+        for (place, error) in &condemned {
+            let read = (self.store.calls).read(&mut cx.volume, place.alone(), Load::ONE);
+            for mut entry in cx.check(read).into_iter().flat_map(|batch| batch.entries) {
+                entry.record.error = Some(error.to_string());
+                entries.push(entry);
+            }
+        }
+        let buried = self.store.bury(&mut cx.volume, &entries);
+        drop(cx.check(buried));
+        for Entry { place, record, .. } in entries {
+            if !self.store.calls.contains(place) {
+                let notice = Notice::DeadLetter(record.id, record.error.unwrap_or_default().into());
+                cx.notify(Some(&self.destination), notice);
+            }
+        }
+        for (place, _) in condemned {
+            let verdict = match self.store.calls.contains(place) {
+                true => Verdict::Failed,
+                false => Verdict::Dead,
+            };
+            self.schedule.finish(cx.now, place, verdict);
+        }
+    }
+
+    /// Stores the sends that the caps admit. Returns the result of the last write, if there was one.
+    pub(crate) fn admit(&mut self, cx: &mut Context<T>) -> Option<Result<(), StorageError>> {
+        self.admission.run(cx, &self.destination, &mut self.store)
+    }
+
+    pub(crate) fn refuse_waiting(&mut self, cx: &mut Context<T>) {
+        self.admission.close(cx);
+    }
+
+    /// Fills the window.
+    pub(crate) fn start_calls(&mut self, cx: &mut Context<T>) {
+        if self.next_read.is_none_or(|at| at <= cx.now) {
+            let started = self.try_start_calls(cx);
+            self.next_read = cx.check(started).is_err().then(|| cx.now + READ_DELAY);
+        }
+        let damaged = self.store.take_damaged();
+        cx.notify(Some(&self.destination), Notice::Damaged(damaged));
+    }
+
+    fn try_start_calls(&mut self, cx: &mut Context<T>) -> Result<(), StorageError> {
+        while let Some(pick) = self.schedule.pick(cx.now, &self.store.calls) {
+            if self.store.calls.unsaved_removals() > cx.config.unsaved_removals() {
+                // Delivery continues even if this fails, since it is what frees a full disk and rescues a failing one.
+                let saved = self.store.calls.save(&mut cx.volume, true);
+                drop(cx.check(saved));
+            }
+            let batch = (self.store.calls).read(&mut cx.volume, pick.span.clone(), pick.limit)?;
+            if let Some(error) = batch.unreadable {
+                if cx.config.is_ordered {
+                    return Err(error);
+                }
+                cx.notify(None, Notice::Storage(error));
+                self.schedule.handle_unreadable(cx.now);
+            }
+            for entry in batch.entries {
+                let timeout = entry.record.call.timeout.unwrap_or(cx.config.timeout);
+                if (self.schedule).start(cx.now, &pick, &entry, timeout, cx.volume.random()) {
+                    cx.effects.push_back(self.attempt(entry, timeout));
+                }
+            }
+            self.schedule.consume(cx.now, &pick, batch.next);
+        }
+        Ok(())
+    }
+
+    fn attempt(&self, Entry { place, record, .. }: Entry, timeout: Duration) -> Effect<T> {
+        let (lane, id, mut call) = (self.store.number(), record.id, record.call);
+        call.timeout = Some(timeout);
+        let key = AttemptKey { lane, place };
+        Effect::Call(Attempt { key, id, call })
+    }
+
+    /// Frees one segment that only a few failing records hold. Returns whether there was one.
+    pub(crate) fn compact(&mut self, cx: &mut Context<T>, is_disk_full: bool) -> bool {
+        let sparse = (self.store.calls.sparse_segments(is_disk_full))
+            .find(|segment| self.schedule.has_only_chronic(segment));
+        sparse.is_some_and(|segment| {
+            let compacted = self.store.compact(&mut cx.volume, segment);
+            cx.check(compacted).is_ok()
+        })
+    }
+
+    /// Retries or deletes those of the letters that are still here, and makes that durable. Returns their number.
+    pub(crate) fn settle_dead(
+        &mut self,
+        cx: &mut Context<T>,
+        letters: &[DeadLetter],
+        revives: bool,
+    ) -> Result<usize, StorageError> {
+        let mut entries = Vec::new();
+        for letter in letters {
+            let batch = (self.store.dead).read(&mut cx.volume, letter.place.alone(), Load::ONE)?;
+            batch.unreadable.map_or(Ok(()), Err)?;
+            entries.extend((batch.entries.into_iter()).filter(|it| it.record.id == letter.id));
+        }
+        if revives {
+            self.store.revive(&mut cx.volume, &mut entries)?;
+        } else {
+            for entry in &entries {
+                self.store.dead.remove(entry.place, entry.len);
+            }
+        }
+        self.store.dead.save(&mut cx.volume, false)?;
+        Ok(entries.len())
+    }
+
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let has_records = self.store.calls.load().records > 0;
+        let deadline = self.next_read.or_else(|| self.schedule.poll_timeout(now));
+        deadline.filter(|_| has_records)
+    }
+}

@@ -1,0 +1,135 @@
+//! Walks through the frames of a segment, and finds the next intact one after damage.
+
+use std::ops::Range;
+
+use super::frame::{HEAD_BYTES, Head};
+use crate::disk::Disk;
+use crate::error::StorageError;
+
+/// The first read is of one page, and each further one twice as long, up to [`MAX_READ`].
+const PAGE: usize = 4096;
+const MAX_READ: usize = 256 << 10;
+
+pub(super) struct Scanner<'a> {
+    disk: &'a mut dyn Disk,
+    name: &'a str,
+    salt: u32,
+    /// Where the remaining frames are, and the indexes that they can have.
+    offsets: Range<u32>,
+    indexes: Range<u16>,
+    buffer: Vec<u8>,
+    buffer_offset: u32,
+    read_len: usize,
+    has_skipped_data: bool,
+    unreadable: Option<StorageError>,
+}
+
+impl<'a> Scanner<'a> {
+    pub(super) fn new(
+        disk: &'a mut dyn Disk,
+        name: &'a str,
+        salt: u32,
+        offsets: Range<u32>,
+        indexes: Range<u16>,
+    ) -> Self {
+        Self {
+            disk,
+            name,
+            salt,
+            offsets,
+            indexes,
+            buffer: Vec::new(),
+            buffer_offset: 0,
+            read_len: PAGE,
+            has_skipped_data: false,
+            unreadable: None,
+        }
+    }
+
+    /// Returns whether anything but zeros has been skipped since the last intact body.
+    pub(super) const fn has_skipped_data(&self) -> bool {
+        self.has_skipped_data
+    }
+
+    /// Returns the error of a page that could not be read. What seems to be missing since then may be intact.
+    pub(super) const fn unreadable(&self) -> Option<&StorageError> {
+        self.unreadable.as_ref()
+    }
+
+    pub(super) fn next_head(&mut self) -> Result<Option<Head>, StorageError> {
+        loop {
+            let at = self.offsets.start;
+            let range = self.fill(at, HEAD_BYTES)?;
+            let bytes = &self.buffer[range];
+            let Some(raw) = bytes.first_chunk() else {
+                self.has_skipped_data |= bytes.iter().any(|byte| *byte != 0);
+                return Ok(None);
+            };
+            let head = Head::decode(raw, self.salt, at, self.offsets.end - at);
+            if let Some(head) = head.filter(|head| self.indexes.contains(&head.index)) {
+                self.offsets.start = at + head.len;
+                self.indexes.start = head.index + 1;
+                return Ok(Some(head));
+            }
+            // A head starts with a length, of which up to three bytes are zero.
+            let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
+            self.has_skipped_data |= zeros == 0;
+            self.offsets.start += zeros.saturating_sub(3).max(1) as u32;
+        }
+    }
+
+    /// Goes back to the last head.
+    pub(super) const fn rewind(&mut self, index: u16, offset: u32) {
+        (self.indexes.start, self.offsets.start) = (index, offset);
+    }
+
+    /// Returns the body of the last head, if it is intact.
+    pub(super) fn body(&mut self, head: &Head) -> Result<Option<&[u8]>, StorageError> {
+        let len = head.len as usize - HEAD_BYTES;
+        let range = self.fill(head.offset + HEAD_BYTES as u32, len)?;
+        let body = self.buffer[range].get(..len);
+        let body = body.filter(|body| head.matches(self.salt, body));
+        self.has_skipped_data = body.is_none();
+        Ok(body)
+    }
+
+    /// Returns the part of the buffer that starts at `offset`. It has at least `len` bytes, unless the frames end first.
+    fn fill(&mut self, offset: u32, len: usize) -> Result<Range<usize>, StorageError> {
+        if let Some(start) = offset.checked_sub(self.buffer_offset)
+            && self.buffer.len().saturating_sub(start as usize) >= len
+        {
+            return Ok(start as usize..self.buffer.len());
+        }
+        let remaining = self.offsets.end.saturating_sub(offset) as usize;
+        self.buffer_offset = offset;
+        self.buffer = vec![0; len.max(self.read_len).min(remaining)];
+        self.read_len = (2 * self.read_len).min(MAX_READ);
+        match self.disk.read(self.name, offset.into(), &mut self.buffer) {
+            Ok(count) => self.buffer.truncate(count),
+            Err(error) => self.recover(StorageError::of(error))?,
+        }
+        Ok(0..self.buffer.len())
+    }
+
+    /// Reads around bad sectors, so that they do not hide the records after them.
+    #[cold]
+    fn recover(&mut self, error: StorageError) -> Result<(), StorageError> {
+        if error.is_not_found() {
+            self.buffer.clear();
+            return Ok(());
+        }
+        if self.disk.read(self.name, 0, &mut [0]).is_err() {
+            return Err(error);
+        }
+        let mut offset = u64::from(self.buffer_offset);
+        let first = (PAGE - offset as usize % PAGE).min(self.buffer.len());
+        let (first, rest) = self.buffer.split_at_mut(first);
+        for page in [first].into_iter().chain(rest.chunks_mut(PAGE)) {
+            if self.disk.read(self.name, offset, page).is_err() {
+                self.unreadable = Some(error.clone());
+            }
+            offset += page.len() as u64;
+        }
+        Ok(())
+    }
+}

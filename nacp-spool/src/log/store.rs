@@ -1,0 +1,205 @@
+//! The records and dead letters of one destination, and the moves between them.
+
+use std::collections::BTreeMap;
+
+use super::names::{Kind, SegmentName, check_format};
+use super::queue::{Entry, Load, Queue, Span};
+use super::segment::Segment;
+use super::volume::Volume;
+use crate::config::Config;
+use crate::disk::Disk;
+use crate::error::{OpenErrorKind, StorageError};
+use crate::record::Destination;
+
+/// What a folder holds. Loading it writes nothing, so it can also be done beside a writer.
+pub(crate) struct Contents {
+    pub(crate) volume: Volume,
+    /// A store without a readable record has no known destination.
+    pub(crate) stores: Vec<(Option<Destination>, Store)>,
+}
+
+impl Contents {
+    pub(crate) fn load(
+        mut disk: Box<dyn Disk>,
+        config: &Config,
+        seed: u64,
+    ) -> Result<Self, OpenErrorKind> {
+        let files = disk.list().map_err(StorageError::of)?;
+        check_format(&files)?;
+        let mut volume = Volume::load(disk, &files, config, seed)?;
+        let mut found = BTreeMap::new();
+        for (name, len) in &files {
+            if let Some(name) = SegmentName::parse(name) {
+                let store = found.entry(name.store);
+                let store = store.or_insert_with(|| Store::numbered(name.store));
+                store.load_segment(&mut volume, name, *len)?;
+            }
+        }
+        let mut stores = Vec::new();
+        for mut store in found.into_values() {
+            stores.push((store.find_destination(&mut volume)?, store));
+        }
+        Ok(Self { volume, stores })
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Store {
+    number: u32,
+    pub(crate) calls: Queue,
+    pub(crate) dead: Queue,
+    torn_ends: u64,
+}
+
+impl Store {
+    pub(crate) fn new(volume: &mut Volume) -> Result<Self, StorageError> {
+        volume.next_number().map(Self::numbered)
+    }
+
+    fn numbered(number: u32) -> Self {
+        Self {
+            number,
+            calls: Queue::new(number, Kind::Calls),
+            dead: Queue::new(number, Kind::Dead),
+            torn_ends: 0,
+        }
+    }
+
+    fn load_segment(
+        &mut self,
+        volume: &mut Volume,
+        name: SegmentName,
+        len: u64,
+    ) -> Result<(), StorageError> {
+        let (segment, is_torn) = match Segment::load(volume.disk(), name, len) {
+            // A writer has drained it since the folder was listed.
+            Err(error) if error.is_not_found() => return Ok(()),
+            loaded => loaded?,
+        };
+        self.torn_ends += u64::from(is_torn);
+        self.queue(name.kind).insert(name.key, segment);
+        Ok(())
+    }
+
+    /// Every record names its destination, so no damaged header can orphan the others.
+    fn find_destination(
+        &mut self,
+        volume: &mut Volume,
+    ) -> Result<Option<Destination>, StorageError> {
+        let mut unreadable = None;
+        for queue in [&mut self.calls, &mut self.dead] {
+            let batch = queue.read(volume, queue.span(), Load::ONE)?;
+            if let Some(entry) = batch.entries.first() {
+                return Ok(Some(Destination::of(&entry.record.call)));
+            }
+            unreadable = unreadable.or(batch.unreadable);
+        }
+        unreadable.map_or(Ok(None), Err)
+    }
+
+    /// Cuts off torn ends, and returns their number.
+    pub(crate) fn repair(&mut self, volume: &mut Volume) -> u64 {
+        self.calls.repair(volume);
+        self.dead.repair(volume);
+        std::mem::take(&mut self.torn_ends)
+    }
+
+    const fn queue(&mut self, kind: Kind) -> &mut Queue {
+        match kind {
+            Kind::Calls => &mut self.calls,
+            Kind::Dead => &mut self.dead,
+        }
+    }
+
+    pub(crate) const fn number(&self) -> u32 {
+        self.number
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        self.calls.load() + self.dead.load()
+    }
+
+    pub(crate) fn has_files(&self) -> bool {
+        self.calls.has_files() || self.dead.has_files()
+    }
+
+    /// Returns the number of records that reads have found damaged since the last call.
+    pub(crate) fn take_damaged(&mut self) -> u64 {
+        self.calls.take_damaged() + self.dead.take_damaged()
+    }
+
+    /// Turns records into dead letters. Each has its error set.
+    pub(crate) fn bury(
+        &mut self,
+        volume: &mut Volume,
+        entries: &[Entry],
+    ) -> Result<(), StorageError> {
+        self.transfer(volume, entries, Kind::Calls, Kind::Dead)
+    }
+
+    /// Turns dead letters into the newest records.
+    pub(crate) fn revive(
+        &mut self,
+        volume: &mut Volume,
+        entries: &mut [Entry],
+    ) -> Result<(), StorageError> {
+        for Entry { record, .. } in entries.iter_mut() {
+            (record.error, record.was_moved) = (None, false);
+        }
+        self.transfer(volume, entries, Kind::Dead, Kind::Calls)
+    }
+
+    /// Moves the live records of a segment to the end of the queue, so that the next save deletes it.
+    pub(crate) fn compact(
+        &mut self,
+        volume: &mut Volume,
+        segment: Span,
+    ) -> Result<(), StorageError> {
+        if segment.end == self.calls.span().end {
+            self.calls.close_last(volume);
+        }
+        let mut batch = self.calls.read(volume, segment, Load::records(u64::MAX))?;
+        if let Some(error) = batch.unreadable {
+            return Err(error);
+        }
+        for entry in &mut batch.entries {
+            entry.record.was_moved = true;
+        }
+        self.transfer(volume, &batch.entries, Kind::Calls, Kind::Calls)
+    }
+
+    /// Removes each record only once its copy is durable. A crash in between leaves both, with the same id.
+    fn transfer(
+        &mut self,
+        volume: &mut Volume,
+        entries: &[Entry],
+        from: Kind,
+        to: Kind,
+    ) -> Result<(), StorageError> {
+        let bodies: Vec<_> = entries.iter().map(|it| it.record.encode()).collect();
+        let mut rest = &bodies[..];
+        let target = self.queue(to);
+        let copied = volume.with_reserve(|volume| target.append(volume, &mut rest, true));
+        for entry in &entries[..entries.len() - rest.len()] {
+            self.queue(from).remove(entry.place, entry.len);
+        }
+        copied
+    }
+
+    /// See [`Queue::save`].
+    pub(crate) fn save(
+        &mut self,
+        volume: &mut Volume,
+        keeps_open: bool,
+    ) -> Result<(), StorageError> {
+        let calls = self.calls.save(volume, keeps_open);
+        self.dead.save(volume, false).and(calls)
+    }
+
+    /// Saves for the last time.
+    pub(crate) fn close(&mut self, volume: &mut Volume) -> Result<(), StorageError> {
+        self.calls.touch();
+        self.dead.touch();
+        self.save(volume, false)
+    }
+}

@@ -1,0 +1,171 @@
+//! What all queues of a spool share: the disk, the numbering of files, the reserve, and the counts of lost records.
+
+use bytes::{Buf as _, BufMut as _};
+
+use super::names::{MARKER, RESERVE, SegmentName};
+use super::slots::{SLOTS_BYTES, Slots};
+use crate::config::Config;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::random::Random;
+
+/// The marker's name has no salt.
+const MARKER_SALT: u32 = 1;
+
+/// The records that the spool has ever lost.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Losses {
+    pub(crate) evicted: u64,
+    pub(crate) damaged: u64,
+}
+
+pub(crate) struct Volume {
+    disk: Box<dyn Disk>,
+    random: Random,
+    last_number: u32,
+    segment_limit: u32,
+    reserve_bytes: u32,
+    has_reserve: bool,
+    /// Whether a file has been removed since the folder was synced.
+    has_unsynced_removal: bool,
+    /// `None` until the marker has its full length.
+    marker: Option<Slots>,
+    pub(crate) losses: Losses,
+    saved_losses: Losses,
+}
+
+impl Volume {
+    pub(super) fn load(
+        mut disk: Box<dyn Disk>,
+        files: &[(String, u64)],
+        config: &Config,
+        seed: u64,
+    ) -> Result<Self, StorageError> {
+        let has = |name: &str, len: u32| files.contains(&(name.to_owned(), len.into()));
+        let (mut marker, mut losses) = (None, Losses::default());
+        if has(MARKER, SLOTS_BYTES) {
+            let (slots, value) = Slots::load(&mut *disk, MARKER, MARKER_SALT)?;
+            let mut value = &value[..];
+            losses.evicted = value.try_get_u64_le().unwrap_or_default();
+            losses.damaged = value.try_get_u64_le().unwrap_or_default();
+            marker = Some(slots);
+        }
+        let segments = files.iter().filter_map(|it| SegmentName::parse(&it.0));
+        let numbers = segments.map(|name| name.number().max(name.store));
+        Ok(Self {
+            disk,
+            random: Random::new(seed),
+            last_number: numbers.max().unwrap_or_default(),
+            segment_limit: config.segment_limit(),
+            reserve_bytes: config.reserve_bytes,
+            has_reserve: has(RESERVE, config.reserve_bytes),
+            has_unsynced_removal: false,
+            marker,
+            losses,
+            saved_losses: losses,
+        })
+    }
+
+    /// Marks the folder as a spool, and makes durable what a killed process has created or removed in it.
+    pub(crate) fn claim(&mut self) -> Result<(), StorageError> {
+        if self.marker.is_none() {
+            self.disk.create(MARKER).map_err(StorageError::of)?;
+            self.fill(MARKER, SLOTS_BYTES)?;
+            self.marker = Some(Slots::default());
+        }
+        self.sync_folder()
+    }
+
+    pub(super) fn disk(&mut self) -> &mut dyn Disk {
+        &mut *self.disk
+    }
+
+    pub(super) const fn segment_limit(&self) -> u32 {
+        self.segment_limit
+    }
+
+    pub(crate) const fn random(&mut self) -> &mut Random {
+        &mut self.random
+    }
+
+    /// Returns a number above all that the folder's names contain.
+    pub(super) fn next_number(&mut self) -> Result<u32, StorageError> {
+        let exhausted = || std::io::Error::other("the spool has run out of file numbers");
+        let next = self.last_number.checked_add(1);
+        self.last_number = next.ok_or_else(|| StorageError::of(exhausted()))?;
+        Ok(self.last_number)
+    }
+
+    /// Creates a file of zeros, or none. Its name is durable at once, and its contents with its next sync.
+    pub(super) fn create(&mut self, name: &str, len: u32) -> Result<(), StorageError> {
+        self.disk.create(name).map_err(StorageError::of)?;
+        let created = self.fill(name, len).and_then(|()| self.sync_folder());
+        // If this fails too, the next open finds a segment without records, and removes it.
+        created.inspect_err(|_| drop(self.remove(name)))
+    }
+
+    fn fill(&mut self, name: &str, len: u32) -> Result<(), StorageError> {
+        let written = self.disk.write(name, 0, &vec![0; len as usize]);
+        written.map_err(StorageError::of)
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Result<(), StorageError> {
+        self.has_unsynced_removal = true;
+        match self.disk.remove(name).map_err(StorageError::of) {
+            Err(error) if error.is_not_found() => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// Keeps a power cut from bringing back removed files, whose records would be repeated.
+    pub(super) fn sync_removals(&mut self) -> Result<(), StorageError> {
+        match self.has_unsynced_removal {
+            true => self.sync_folder(),
+            false => Ok(()),
+        }
+    }
+
+    fn sync_folder(&mut self) -> Result<(), StorageError> {
+        self.disk.sync_folder().map_err(StorageError::of_sync)?;
+        self.has_unsynced_removal = false;
+        Ok(())
+    }
+
+    /// New records may be stored only beside the reserve, so that they never take its space.
+    pub(crate) fn restore_reserve(&mut self) -> Result<(), StorageError> {
+        if !self.has_reserve {
+            self.create(RESERVE, self.reserve_bytes)?;
+            self.has_reserve = true;
+        }
+        Ok(())
+    }
+
+    /// Runs a write that lets the spool drain, and gives it the reserve if the disk is full.
+    pub(super) fn with_reserve(
+        &mut self,
+        mut write: impl FnMut(&mut Self) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        match write(self) {
+            Err(error) if error.is_disk_full() && self.has_reserve => {
+                self.remove(RESERVE)?;
+                self.has_reserve = false;
+                self.sync_removals()?;
+                write(self)
+            }
+            written => written,
+        }
+    }
+
+    pub(crate) fn save_losses(&mut self) -> Result<(), StorageError> {
+        if let Some(marker) = &mut self.marker
+            && self.losses != self.saved_losses
+        {
+            let mut value = Vec::new();
+            value.put_u64_le(self.losses.evicted);
+            value.put_u64_le(self.losses.damaged);
+            marker.save(&mut *self.disk, MARKER, MARKER_SALT, &value)?;
+            self.saved_losses = self.losses;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,263 @@
+//! Decides which records of one destination are sent, and when (specification, 19.2 and 19.3). It sees only their places.
+
+mod health;
+mod retries;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use self::health::Health;
+use self::retries::Retries;
+use crate::config::Config;
+use crate::log::{Entry, Load, Place, Queue, Span};
+use crate::random::Random;
+
+/// The window until a response shows how fast the destination is. It is also all that an absent one takes in memory.
+const FIRST_WINDOW: usize = 4;
+
+/// So one call that hangs, or one large record, leaves room for another.
+const MIN_WINDOW: usize = 2;
+const WINDOW_BYTES: u64 = 8 << 20;
+
+/// How an attempt has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Delivered,
+    /// No retry can help.
+    Dead,
+    /// The destination responded with another error.
+    Failed,
+    /// There was no response. The record may be the cause, as when its handler hangs or crashes the server.
+    Unanswered,
+    /// The call never left, so the record cannot be the cause.
+    Unreachable,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// A failed record whose own timer has expired.
+    Timer,
+    /// The oldest records that have had no attempt.
+    Fresh,
+    /// The failed records that have no timer.
+    Sweep,
+    /// The newest record. Only a probe takes it, to find out whether the older ones are at fault.
+    Newest,
+}
+
+/// What to read next.
+#[derive(Debug)]
+pub(crate) struct Pick {
+    pub(crate) span: Span,
+    pub(crate) limit: Load,
+    source: Source,
+    is_probe: bool,
+}
+
+#[derive(Debug)]
+struct Flight {
+    len: u32,
+    /// The record's earlier failures, and when this attempt was due.
+    failures: u8,
+    due: Instant,
+    started: Instant,
+    timeout: Duration,
+    /// The calls in flight at its start, including itself.
+    concurrent: usize,
+}
+
+impl Flight {
+    const fn is_suspect(&self) -> bool {
+        retries::is_suspect(self.failures)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Schedule {
+    /// Each live record before this place is in flight, has a timer, or is left to the sweep.
+    fresh: Place,
+    flights: BTreeMap<Place, Flight>,
+    flight_bytes: u64,
+    suspects: usize,
+    window: usize,
+    max_window: usize,
+    is_ordered: bool,
+    retries: Retries,
+    health: Health,
+}
+
+impl Schedule {
+    pub(crate) fn new(config: &Config) -> Self {
+        let max_window = config.calls_in_flight();
+        Self {
+            fresh: Place::FIRST,
+            flights: BTreeMap::new(),
+            flight_bytes: 0,
+            suspects: 0,
+            window: FIRST_WINDOW.min(max_window),
+            max_window,
+            is_ordered: config.is_ordered,
+            retries: Retries::new(config),
+            health: Health::default(),
+        }
+    }
+
+    pub(crate) fn has_flights(&self) -> bool {
+        !self.flights.is_empty()
+    }
+
+    /// Returns the length of a record that is in flight.
+    pub(crate) fn len_in_flight(&self, place: Place) -> Option<u32> {
+        self.flights.get(&place).map(|flight| flight.len)
+    }
+
+    /// Returns whether every live record of the span has failed so often that its order no longer matters.
+    pub(crate) fn has_only_chronic(&self, span: &Span) -> bool {
+        !self.is_ordered
+            && span.end <= self.fresh
+            && self.flights.range(span.clone()).next().is_none()
+            && !self.retries.has_timer_in(span.clone())
+    }
+
+    pub(crate) fn pick(&mut self, now: Instant, queue: &Queue) -> Option<Pick> {
+        let is_heavy = self.flights.len() >= MIN_WINDOW && self.flight_bytes >= WINDOW_BYTES;
+        if self.flights.len() >= self.window || is_heavy || queue.load().records == 0 {
+            return None;
+        }
+        self.retries.begin_sweep(now, self.fresh);
+        let probes = self.health.probes(now).map(|source| (source, true));
+        let others = self.health.open_sources().iter().map(|it| (*it, false));
+        probes.chain(others).find_map(|(source, is_probe)| {
+            let (span, records) = self.available(now, source, queue)?;
+            let limit = Load {
+                records: if is_probe { 1 } else { records as u64 },
+                bytes: WINDOW_BYTES.saturating_sub(self.flight_bytes).max(1),
+            };
+            Some(Pick {
+                span,
+                limit,
+                source,
+                is_probe,
+            })
+        })
+    }
+
+    fn available(&self, now: Instant, source: Source, queue: &Queue) -> Option<(Span, usize)> {
+        let room = self.window - self.flights.len();
+        // Records that keep failing may hang, so they get only half of the window.
+        let suspect_room = (self.window / 2).max(1).saturating_sub(self.suspects);
+        match source {
+            Source::Timer => {
+                let (place, failures) = self.retries.first_due(now)?;
+                (suspect_room > 0 || !retries::is_suspect(failures)).then(|| (place.alone(), 1))
+            }
+            Source::Fresh => {
+                let span = self.fresh..queue.span().end;
+                let is_blocked = self.is_ordered && self.retries.has_timer_in(queue.span());
+                (!span.is_empty() && !is_blocked).then_some((span, room))
+            }
+            Source::Sweep => {
+                let span = self.retries.sweep().filter(|_| suspect_room > 0)?;
+                Some((span, room.min(suspect_room)))
+            }
+            Source::Newest => {
+                let place = queue.newest().filter(|_| !self.is_ordered)?;
+                let is_untried = place >= self.fresh && !self.flights.contains_key(&place);
+                is_untried.then(|| (place.alone(), 1))
+            }
+        }
+    }
+
+    /// Returns whether a record that a pick has read is sent, and then counts it as in flight.
+    pub(crate) fn start(
+        &mut self,
+        now: Instant,
+        pick: &Pick,
+        entry: &Entry,
+        timeout: Duration,
+        random: &mut Random,
+    ) -> bool {
+        let timer = self.retries.timer(entry.place);
+        let is_chronic = entry.record.was_moved && !self.is_ordered;
+        let (failures, due) = match (pick.source, timer) {
+            _ if self.flights.contains_key(&entry.place) => return false,
+            (Source::Timer, Some(timer)) => timer,
+            (_, Some(_)) => return false,
+            (Source::Fresh, None) if is_chronic => {
+                self.retries.leave_to_sweep(now);
+                return false;
+            }
+            (Source::Sweep, None) => (retries::CHRONIC, now),
+            (_, None) => (0, now),
+        };
+        let flight = Flight {
+            len: entry.len,
+            failures,
+            due,
+            started: now,
+            timeout,
+            concurrent: self.flights.len() + 1,
+        };
+        self.flight_bytes += u64::from(flight.len);
+        self.suspects += usize::from(flight.is_suspect());
+        self.flights.insert(entry.place, flight);
+        if pick.is_probe {
+            (self.health).start_probe(now, entry.place, pick.source, random);
+        }
+        true
+    }
+
+    /// Moves past what a pick has read, once its records have been started. `next` is where the read has stopped.
+    pub(crate) fn consume(&mut self, now: Instant, pick: &Pick, next: Place) {
+        match pick.source {
+            Source::Timer => self.retries.cancel(pick.span.start),
+            Source::Fresh => self.fresh = next,
+            Source::Sweep => self.retries.advance_sweep(now, next),
+            // Also if it could not be read, it must not be picked again at once.
+            Source::Newest => self.health.skip_newest(),
+        }
+    }
+
+    /// Makes a later sweep look for records that could not be read.
+    pub(crate) fn handle_unreadable(&mut self, now: Instant) {
+        self.retries.leave_to_sweep(now);
+    }
+
+    pub(crate) fn finish(&mut self, now: Instant, place: Place, verdict: Verdict) {
+        let Some(flight) = self.flights.remove(&place) else {
+            return;
+        };
+        self.flight_bytes -= u64::from(flight.len);
+        self.suspects -= usize::from(flight.is_suspect());
+        self.health.finish(place, verdict, flight.failures > 0);
+        match verdict {
+            Verdict::Delivered | Verdict::Dead => self.fit_window(now, &flight),
+            // A probe has taken it ahead of its turn, which is still to come.
+            _ if place >= self.fresh => {}
+            Verdict::Unreachable => self.retries.set(now, place, flight.failures, flight.due),
+            Verdict::Failed | Verdict::Unanswered => {
+                self.retries.back_off(now, place, flight.failures);
+            }
+        }
+    }
+
+    /// Keeps as many calls in flight as the destination finishes in half of their timeout. With more, a slow link or a sequential
+    /// handler would let them time out while they queue, and they would be repeated without end.
+    fn fit_window(&mut self, now: Instant, flight: &Flight) {
+        let took = now.saturating_duration_since(flight.started).as_micros();
+        let fitting = flight.concurrent as u128 * (flight.timeout.as_micros() / 2) / took.max(1);
+        let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
+        self.window = fitting.max(MIN_WINDOW).min(self.max_window);
+    }
+
+    pub(crate) fn handle_online(&mut self) {
+        self.health.handle_online();
+    }
+
+    /// Returns the next deadline after `now`. What is due earlier waits for a response, or for a later deadline.
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let deadlines = self.retries.deadlines().into_iter();
+        let deadlines = deadlines.chain([self.health.next_probe()]).flatten();
+        deadlines.filter(|deadline| *deadline > now).min()
+    }
+}

@@ -1,0 +1,115 @@
+//! Notices that everything fails, and then allows only probes: single calls, with backoff.
+
+use std::time::{Duration, Instant};
+
+use super::{Source, Verdict};
+use crate::log::Place;
+use crate::random::Random;
+
+/// So many failures in a row are taken for an outage. Retries are counted apart, so one record cannot cause that.
+const OUTAGE: u8 = 8;
+
+/// The time between the starts of two probes doubles from the first to the last, and is shortened by up to half at random.
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+const LAST_DELAY: Duration = Duration::from_secs(10);
+
+/// Probes take turns, since any one record may be at fault.
+const ROTATION: [Source; 4] = [Source::Timer, Source::Fresh, Source::Sweep, Source::Newest];
+
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    /// The failures since the last success, of first attempts and of retries.
+    first_failures: u8,
+    retry_failures: u8,
+    last_failure: Option<Verdict>,
+    probe: Option<Place>,
+    next_probe: Option<Instant>,
+    delay: Duration,
+    turn: usize,
+}
+
+impl Health {
+    fn is_unreachable(&self) -> bool {
+        self.last_failure == Some(Verdict::Unreachable)
+    }
+
+    fn is_down(&self) -> bool {
+        self.is_unreachable() || self.first_failures >= OUTAGE
+    }
+
+    /// Returns the sources that may fill the window, in the order of their priority.
+    pub(super) fn open_sources(&self) -> &'static [Source] {
+        if self.is_down() {
+            &[]
+        } else if self.retry_failures >= OUTAGE {
+            &[Source::Fresh]
+        } else {
+            &[Source::Timer, Source::Sweep, Source::Fresh]
+        }
+    }
+
+    /// Returns the sources from which a probe may be taken now, in the order of their priority.
+    pub(super) fn probes(&self, now: Instant) -> impl Iterator<Item = Source> {
+        let is_due = self.probe.is_none() && self.next_probe.is_none_or(|at| at <= now);
+        // No record is at fault while none leaves, so the same one probes and the order is kept.
+        let turn = if self.is_unreachable() { 0 } else { self.turn };
+        let is_refused = self.is_down() && self.last_failure == Some(Verdict::Failed);
+        let sources = ROTATION.into_iter().cycle().skip(turn).take(ROTATION.len());
+        sources.filter(move |source| match source {
+            Source::Newest => is_due && is_refused,
+            Source::Timer | Source::Fresh | Source::Sweep => {
+                is_due && !self.open_sources().contains(source)
+            }
+        })
+    }
+
+    pub(super) fn start_probe(
+        &mut self,
+        now: Instant,
+        place: Place,
+        source: Source,
+        random: &mut Random,
+    ) {
+        self.delay = (2 * self.delay).clamp(FIRST_DELAY, LAST_DELAY);
+        let jitter = self.delay / 2 * (random.next() % 1024) as u32 / 1024;
+        (self.probe, self.next_probe) = (Some(place), Some(now + (self.delay - jitter)));
+        self.turn = ROTATION.iter().take_while(|it| **it != source).count() + 1;
+    }
+
+    /// Leaves the newest record alone until the next failure.
+    pub(super) const fn skip_newest(&mut self) {
+        self.last_failure = None;
+    }
+
+    pub(super) fn finish(&mut self, place: Place, verdict: Verdict, is_retry: bool) {
+        self.probe.take_if(|probe| *probe == place);
+        let failures = match is_retry {
+            true => &mut self.retry_failures,
+            false => &mut self.first_failures,
+        };
+        match verdict {
+            Verdict::Delivered | Verdict::Dead => return self.succeed(is_retry),
+            Verdict::Failed | Verdict::Unanswered => *failures = failures.saturating_add(1),
+            Verdict::Unreachable => {}
+        }
+        self.last_failure = Some(verdict);
+    }
+
+    /// If only retries fail, a new record's success earns them one probe. So they never outnumber the useful calls by much.
+    fn succeed(&mut self, is_retry: bool) {
+        if is_retry || self.is_down() || self.retry_failures < OUTAGE {
+            self.retry_failures = 0;
+            self.delay = Duration::ZERO;
+        }
+        (self.first_failures, self.last_failure, self.next_probe) = (0, None, None);
+    }
+
+    pub(super) fn handle_online(&mut self) {
+        self.last_failure = None;
+        (self.delay, self.next_probe) = (Duration::ZERO, None);
+    }
+
+    pub(super) const fn next_probe(&self) -> Option<Instant> {
+        self.next_probe
+    }
+}

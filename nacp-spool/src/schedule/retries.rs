@@ -1,0 +1,137 @@
+//! When failed records are due again. A bounded number have a timer each. A periodic sweep finds the others on disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use crate::config::Config;
+use crate::log::{Place, Span};
+
+/// The delay after a record's first failure. It doubles with each further one.
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+
+/// The number of failures that have a timer, the last of 12.8 s. After that, a record is left to the sweep.
+pub(super) const CHRONIC: u8 = 8;
+
+/// The pause between sweeps.
+const SWEEP_DELAY: Duration = Duration::from_secs(30);
+
+/// One failure is common, since an outage fails a whole window.
+pub(super) const fn is_suspect(failures: u8) -> bool {
+    failures > 1
+}
+
+#[derive(Debug)]
+pub(super) struct Retries {
+    timers: BTreeMap<Place, (u8, Instant)>,
+    by_due: BTreeSet<(Instant, Place)>,
+    capacity: usize,
+    /// In strict order, the one failed record keeps its timer.
+    is_ordered: bool,
+    sweep: Sweep,
+}
+
+#[derive(Debug)]
+enum Sweep {
+    Idle,
+    Due(Instant),
+    Running { rest: Span, repeats: bool },
+}
+
+impl Retries {
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            timers: BTreeMap::new(),
+            by_due: BTreeSet::new(),
+            capacity: config.timed_retries.max(config.window),
+            is_ordered: config.is_ordered,
+            sweep: Sweep::Idle,
+        }
+    }
+
+    /// Schedules a record that has just failed, after `failures` earlier failures.
+    pub(super) fn back_off(&mut self, now: Instant, place: Place, failures: u8) {
+        if failures >= CHRONIC && !self.is_ordered {
+            return self.leave_to_sweep(now);
+        }
+        let doublings = failures.min(CHRONIC - 1);
+        self.set(
+            now,
+            place,
+            doublings + 1,
+            now + FIRST_DELAY * (1 << doublings),
+        );
+    }
+
+    pub(super) fn set(&mut self, now: Instant, place: Place, failures: u8, due: Instant) {
+        if self.timers.len() >= self.capacity {
+            return self.leave_to_sweep(now);
+        }
+        self.timers.insert(place, (failures, due));
+        self.by_due.insert((due, place));
+    }
+
+    pub(super) fn cancel(&mut self, place: Place) {
+        if let Some((_, due)) = self.timers.remove(&place) {
+            self.by_due.remove(&(due, place));
+        }
+    }
+
+    /// Returns a record's failures, and when it is due.
+    pub(super) fn timer(&self, place: Place) -> Option<(u8, Instant)> {
+        self.timers.get(&place).copied()
+    }
+
+    pub(super) fn has_timer_in(&self, span: Span) -> bool {
+        self.timers.range(span).next().is_some()
+    }
+
+    /// Returns the record that has been due for the longest, and its failures.
+    pub(super) fn first_due(&self, now: Instant) -> Option<(Place, u8)> {
+        let (_, place) = self.by_due.first().filter(|(due, _)| *due <= now)?;
+        Some((*place, self.timer(*place)?.0))
+    }
+
+    pub(super) fn leave_to_sweep(&mut self, now: Instant) {
+        match &mut self.sweep {
+            Sweep::Idle => self.sweep = Sweep::Due(now + SWEEP_DELAY),
+            Sweep::Due(_) => {}
+            Sweep::Running { repeats, .. } => *repeats = true,
+        }
+    }
+
+    /// Begins a sweep up to `end`, if one is due.
+    pub(super) fn begin_sweep(&mut self, now: Instant, end: Place) {
+        if matches!(self.sweep, Sweep::Due(due) if due <= now) {
+            let (rest, repeats) = (Place::FIRST..end, false);
+            self.sweep = Sweep::Running { rest, repeats };
+        }
+    }
+
+    /// Returns what remains of the running sweep.
+    pub(super) fn sweep(&self) -> Option<Span> {
+        match &self.sweep {
+            Sweep::Running { rest, .. } => Some(rest.clone()),
+            Sweep::Idle | Sweep::Due(_) => None,
+        }
+    }
+
+    pub(super) fn advance_sweep(&mut self, now: Instant, next: Place) {
+        if let Sweep::Running { rest, repeats } = &mut self.sweep {
+            rest.start = next;
+            if rest.is_empty() {
+                self.sweep = match repeats {
+                    true => Sweep::Due(now + SWEEP_DELAY),
+                    false => Sweep::Idle,
+                };
+            }
+        }
+    }
+
+    pub(super) fn deadlines(&self) -> [Option<Instant>; 2] {
+        let sweep = match self.sweep {
+            Sweep::Due(due) => Some(due),
+            Sweep::Idle | Sweep::Running { .. } => None,
+        };
+        [self.by_due.first().map(|(due, _)| *due), sweep]
+    }
+}

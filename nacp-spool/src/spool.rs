@@ -1,0 +1,210 @@
+//! The handle that programs use.
+
+use std::sync::Arc;
+use std::{fmt, io, vec};
+
+use nacp::proto::{MAX_HEADERS, headers_len};
+use nacp::service::DetachedCall;
+use nacp::{RequestError, Undelivered};
+
+use crate::dead_letter::{DeadLetter, Listing};
+use crate::driver::Handle;
+use crate::error::{SendError, SpoolError, StorageError};
+use crate::record::{CallId, Destination, ID_HEADER, Record};
+use crate::status::Status;
+
+/// What the id adds to a call's headers, as [`headers_len`] counts it.
+const ID_HEADER_BYTES: usize = 5 + ID_HEADER.len() + 5 + 36;
+
+/// A queue of calls on disk, which it delivers at least once. Clones refer to the same spool, and keep its app alive.
+///
+/// The spool does not dial: connect the app with [`forever`](nacp::Connect::forever). It delivers until it is
+/// [closed](Self::close), its last clone is dropped, or the app terminates. What remains is delivered after the next `open`.
+#[derive(Clone)]
+pub struct Spool(Arc<Handle>);
+
+impl Spool {
+    pub(crate) fn new(handle: Handle) -> Self {
+        Self(Arc::new(handle))
+    }
+
+    /// Stores an unsent call, of a service or by name, and returns its id once it is on disk. Concurrent sends share a sync.
+    ///
+    /// From then on, the call reaches its handler at least once, becomes a dead letter, or is [evicted](crate::Overflow::Evict).
+    /// Its result is discarded. Its fixed headers are stored, and its timeout applies to each attempt. Records are in the order in
+    /// which their sends were first polled.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the call is invalid or too large, a cap [refuses](crate::Overflow::Refuse) it, the disk fails, or the spool is closed.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe: the call is then stored whole or not at all, and no other is affected. One that still waits for room
+    /// is withdrawn. Sending it again gives it a new id.
+    pub async fn send<C>(&self, call: C) -> Result<CallId, SendError>
+    where
+        C: TryInto<DetachedCall>,
+        SendError: From<C::Error>,
+    {
+        let (id, to, body) = self.encode(call.try_into()?)?;
+        self.0.send(to, body).await.map(|()| id)
+    }
+
+    fn encode(&self, mut call: DetachedCall) -> Result<(CallId, Destination, Vec<u8>), SendError> {
+        // A handler may have copied it from the call that it serves.
+        call.headers.remove(ID_HEADER);
+        if headers_len(&call.headers) + ID_HEADER_BYTES > MAX_HEADERS {
+            return Err(RequestError::Headers.into());
+        } else if call.to.as_ref() == Some(self.0.app_id()) {
+            return Err(RequestError::Undelivered(Undelivered::SelfAddressed).into());
+        } else if call.timeout.is_some_and(|limit| limit.is_zero()) {
+            return Err(RequestError::TimedOut.into());
+        } else if call.had_header_function && !self.0.has_header_function() {
+            return Err(SendError::HeaderFunction);
+        }
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).map_err(|error| StorageError::of(io::Error::from(error)))?;
+        let (id, to) = (CallId::new(random), Destination::of(&call));
+        Ok((id, to, Record::new(id, call).encode()))
+    }
+
+    /// Returns the depth. It includes every send that has returned.
+    #[doc(alias("depth", "len"))]
+    pub fn status(&self) -> Status {
+        self.0.state().borrow().status.clone()
+    }
+
+    /// Waits until no record is left, and a crash would repeat none. Dead letters do not count.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the spool is closed or the app terminates first, or if the removals cannot be saved.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    #[doc(alias("flush", "drain"))]
+    pub async fn wait_empty(&self) -> Result<(), SpoolError> {
+        let mut state = self.0.state().clone();
+        let ended = state.wait_for(|it| it.status.records == 0 || it.is_terminated);
+        match ended.await.map(|state| state.status.records) {
+            Ok(0) => self.0.ask(|engine, _| engine.save()).await,
+            Ok(_) => Err(SpoolError::Terminated),
+            Err(_) => Err(SpoolError::Closed),
+        }
+    }
+
+    /// Lists the dead letters of each destination, oldest first. Those that arise after the first `next` are left out.
+    pub fn dead_letters(&self) -> DeadLetters {
+        DeadLetters {
+            spool: self.clone(),
+            rest: None,
+            page: Vec::new().into_iter(),
+        }
+    }
+
+    /// Makes dead letters the newest records of their destinations, with the same ids. Returns how many of them were still stored.
+    ///
+    /// The letters of one call share a sync.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the disk does, or the spool is closed. Each letter has then been retried or is unchanged.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future retries all of the letters or none.
+    #[doc(alias("redrive", "requeue"))]
+    pub async fn retry(
+        &self,
+        letters: impl IntoIterator<Item = DeadLetter>,
+    ) -> Result<usize, SpoolError> {
+        self.settle_dead(letters.into_iter().collect(), true).await
+    }
+
+    /// Deletes dead letters. Returns how many of them were still stored. A file's space returns once it has no letter left.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the disk does, or the spool is closed. The letters may then return after a restart.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future deletes all of the letters or none.
+    pub async fn delete(
+        &self,
+        letters: impl IntoIterator<Item = DeadLetter>,
+    ) -> Result<usize, SpoolError> {
+        self.settle_dead(letters.into_iter().collect(), false).await
+    }
+
+    async fn settle_dead(
+        &self,
+        letters: Vec<DeadLetter>,
+        revives: bool,
+    ) -> Result<usize, SpoolError> {
+        (self
+            .0
+            .ask(move |engine, now| engine.settle_dead(now, letters, revives)))
+        .await
+    }
+
+    /// Closes the spool for all clones, and waits until its files are synced and unlocked. Dropping the last clone does the same
+    /// without waiting.
+    ///
+    /// Sends that wait for room fail. Calls in flight are cancelled, and repeated after the next `open`; to avoid that, first call
+    /// [`wait_empty`](Self::wait_empty) with a timeout.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the last sync does. Repeated calls return the same result.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, the spool closes even if the future is dropped.
+    pub async fn close(&self) -> Result<(), SpoolError> {
+        self.0.close().await
+    }
+}
+
+impl fmt::Debug for Spool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Spool")
+            .field("status", &self.status())
+            .finish_non_exhaustive()
+    }
+}
+
+/// A listing of [dead letters](Spool::dead_letters). It reads 256 at a time, and keeps the spool open.
+#[derive(Debug)]
+#[must_use = "a listing does nothing until `next` is awaited"]
+pub struct DeadLetters {
+    spool: Spool,
+    rest: Option<Listing>,
+    page: vec::IntoIter<DeadLetter>,
+}
+
+impl DeadLetters {
+    /// Returns the next letter, or `None` after the last.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the disk does, or the spool is closed. The next call tries the same page again.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn next(&mut self) -> Result<Option<DeadLetter>, SpoolError> {
+        if self.page.len() == 0 {
+            let rest = self.rest.clone();
+            let read = self.spool.0.ask(|engine, _| {
+                let mut rest = rest.unwrap_or_else(|| engine.list_dead());
+                Ok((engine.read_dead(&mut rest)?, rest))
+            });
+            let (page, rest) = read.await?;
+            (self.page, self.rest) = (page.into_iter(), Some(rest));
+        }
+        Ok(self.page.next())
+    }
+}
