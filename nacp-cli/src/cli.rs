@@ -11,6 +11,8 @@ use nacp::Signal;
 use crate::client::options::{CONNECTION, DialArgs};
 #[cfg(feature = "mcp")]
 use crate::commands::mcp;
+#[cfg(feature = "spool")]
+use crate::commands::spool;
 use crate::commands::{
     bench, call, check, completions, decode, delete, emit, explain, jobs, logs, ls, man, ping,
     priority, probe, proxy, queues, result, results, retry, serve, signal, start, steer, sub,
@@ -39,7 +41,7 @@ const PAGE: &str = "\
   nacp-cli probe 127.0.0.1:7420       test its health and diagnose failures
 
 \x1b[1mCommands\x1b[0m, each with examples in nacp-cli COMMAND --help
-  look   probe ls jobs logs result console
+  look   probe ls jobs logs result console spool
   talk   call sub emit pause resume abort retry start signal
   batch  submit queues results priority delete
   run    serve gateway hub work mcp keys
@@ -127,6 +129,8 @@ pub(crate) enum Command {
     #[cfg(feature = "server")]
     Hub(hub::HubArgs),
     Ls(ls::LsArgs),
+    #[cfg(feature = "spool")]
+    Spool(spool::SpoolArgs),
     Bench(bench::BenchArgs),
     Proxy(proxy::ProxyArgs),
     Explain(explain::ExplainArgs),
@@ -183,6 +187,8 @@ impl Command {
             Self::Demo(_) | Self::Keys(_) => false,
             Self::Jobs(args) => args.watch,
             Self::Logs(args) => args.follow,
+            #[cfg(feature = "spool")]
+            Self::Spool(args) => args.dead_letters,
             Self::Top(args) => !args.once,
             #[cfg(feature = "server")]
             Self::Gateway(args) => !args.check,
@@ -227,6 +233,10 @@ impl Command {
 
     /// Whether its results have the form of a table.
     pub(crate) const fn has_table(&self) -> bool {
+        #[cfg(feature = "spool")]
+        if matches!(self, Self::Spool(_)) {
+            return true;
+        }
         matches!(
             self,
             Self::Probe(_)
@@ -285,6 +295,8 @@ fn carry_out(command: Command, output: &mut Output) -> Result<(), Stop> {
         Command::Top(args) => online(output, |o, i| Box::pin(top::run(args, o, i))),
         Command::Watch(args) => online(output, |o, i| Box::pin(watch::run(args, o, i))),
         Command::Decode(args) => decode::run(&args, output),
+        #[cfg(feature = "spool")]
+        Command::Spool(args) => spool::run(&args, output),
         Command::Explain(args) => explain::run(&args, output),
         #[cfg(feature = "server")]
         Command::Keys(args) => keys::run(&args, output),

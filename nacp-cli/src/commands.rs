@@ -34,6 +34,8 @@ pub(crate) mod results;
 pub(crate) mod retry;
 pub(crate) mod serve;
 pub(crate) mod signal;
+#[cfg(feature = "spool")]
+pub(crate) mod spool;
 pub(crate) mod start;
 pub(crate) mod steer;
 pub(crate) mod sub;

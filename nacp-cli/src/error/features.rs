@@ -6,13 +6,14 @@ use std::sync::LazyLock;
 const INSTALL: &str = "cargo install --locked --path nacp-cli";
 
 /// Each feature, whether this build has it, and the commands that it adds.
-const FEATURES: [(&str, bool, &[&str]); 5] = [
+const FEATURES: [(&str, bool, &[&str]); 6] = [
     (
         "server",
         cfg!(feature = "server"),
         &["console", "demo", "gateway", "hub", "keys", "work"],
     ),
     ("mcp", cfg!(feature = "mcp"), &["mcp"]),
+    ("spool", cfg!(feature = "spool"), &["spool"]),
     ("postgres", cfg!(feature = "postgres"), &[]),
     ("nats", cfg!(feature = "nats"), &[]),
     ("validation", cfg!(feature = "validation"), &[]),

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::help;
 use crate::support::fake_peer::FakePeer;
 use crate::support::farm::Farm;
+use crate::support::spooler::Spooler;
 use crate::support::system::unwritable;
 use crate::support::{
     NEVER_SLOW, Run, Served, closed_port, command, counting, finish, linked, run, server, signal,
@@ -239,6 +240,11 @@ const CASES: &[Case] = &[
     Case::new("explain, failed", &["explain", "appid-in-us"])
         .fails(2)
         .table(),
+    Case::new("spool", &["spool", "SPOOL"]).table(),
+    Case::new("spool, letters", &["spool", "SPOOL", "--dead-letters"]).table(),
+    Case::new("spool, failed", &["spool", "FOLDER"])
+        .fails(8)
+        .table(),
     Case::new("keys", &["keys", "--dir", "FOLDER"]),
     Case::new("keys, failed", &["keys", "worker", "--dir", "/dev/null"]).fails(8),
     Case::new("completions", &["completions", "bash"]),
@@ -282,6 +288,7 @@ struct World {
     hub: Farm,
     /// One at each of them.
     apps: [Child; 2],
+    spool: String,
     listener: String,
     closed: String,
 }
@@ -306,7 +313,10 @@ impl World {
             counting(&served.target, "studio", 3_600_000),
             linked(&gateway.target, "studio"),
         ];
+        let spool = folder();
+        Spooler::example(&spool);
         Self {
+            spool,
             served,
             gateway,
             farm: Farm::with_history(),
@@ -333,6 +343,7 @@ impl World {
                 self.farm.ok("logs -f run-8");
                 "run-8".to_owned()
             }
+            "SPOOL" => self.spool.clone(),
             "FOLDER" => folder(),
             "NEW_STORE" => folder() + "/jobs.redb",
             "CONFIG" => config(),
@@ -573,6 +584,7 @@ fn is_stream(case: &Case) -> bool {
         "work", "console", "sub", "serve", "proxy", "gateway", "hub", "watch", "results",
     ];
     streams.contains(&case.command()) && !case.args.contains(&"--check")
+        || case.args.contains(&"--dead-letters")
 }
 
 #[test]
@@ -686,7 +698,7 @@ pub(crate) fn check_fields(page: &str, schema: &str, value: &Value) {
                 assert!(is_told, "{name} of {schema} is not in the page");
                 let is_theirs = matches!(
                     name.as_str(),
-                    "result" | "payload" | "item" | "value" | "progress"
+                    "result" | "payload" | "item" | "value" | "progress" | "argument"
                 );
                 if !is_theirs && !matches!(name.as_str(), "abilities" | "jobs") {
                     check_fields(page, schema, value);

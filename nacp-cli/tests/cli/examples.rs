@@ -10,6 +10,7 @@ use nacp::{Builder, HandlerError, JobContext, NApp, Payload, RequestError};
 use crate::help;
 use crate::support::farm::Farm;
 use crate::support::native::NativePeer;
+use crate::support::spooler::Spooler;
 use crate::support::{Run, command, finish, run, signal};
 
 /// The peers and files that the examples name.
@@ -38,6 +39,7 @@ impl World {
         write("files.jsonl", br#"{"path":"a.csv"}"#);
         write("files.csv", b"path\na.csv");
         std::fs::create_dir_all(folder.join("data/a.csv")).unwrap();
+        Spooler::example(folder.join("readings.spool"));
         let (batches, files) = (Farm::standalone("cat"), folder.join("files.jsonl"));
         batches.ok(&format!(
             "submit train {} --batch june --wait",

@@ -50,6 +50,7 @@ mod screens;
 mod serve;
 #[cfg(unix)]
 mod service_output;
+mod spool;
 mod streams;
 mod support;
 mod talk;

@@ -126,6 +126,20 @@ pub(super) const HERE: &[Known] = &[
         advice: "name the hub with -t, or start one with `nacp-cli hub`",
     },
     Known {
+        word: "not-a-spool",
+        met: Met::Here,
+        meaning: "The path does not exist, is a file, or is a folder that no app has opened as a spool.",
+        heals: "When the app first opens its spool, if the path is correct.",
+        advice: "name the folder that the app passes to `Spool::open`",
+    },
+    Known {
+        word: "newer-format",
+        met: Met::Here,
+        meaning: "A later release has written the spool, in a format that this one cannot read.",
+        heals: "Not by itself.",
+        advice: "install a later release of nacp-cli",
+    },
+    Known {
         word: "ambiguous",
         met: Met::Here,
         meaning: "Several jobs match the given name.",

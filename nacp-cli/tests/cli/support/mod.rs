@@ -5,6 +5,7 @@ pub(crate) mod farm;
 pub(crate) mod native;
 pub(crate) mod picture;
 pub(crate) mod relay;
+pub(crate) mod spooler;
 pub(crate) mod stepped;
 pub(crate) mod system;
 pub(crate) mod terminal;
