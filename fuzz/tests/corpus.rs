@@ -73,6 +73,13 @@ fn rates_are_bounded_and_ticks_ascend() {
 }
 
 #[test]
+fn any_spool_is_read_or_refused_without_a_change() {
+    run("spools", |data| {
+        nacp_fuzz::spools(data, |read| allocation_counter::measure(read).bytes_max);
+    });
+}
+
+#[test]
 fn no_error_shows_a_password() {
     run("store_urls", nacp_fuzz::store_urls);
 }
