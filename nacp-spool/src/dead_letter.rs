@@ -45,6 +45,9 @@ impl DeadLetter {
     }
 }
 
+/// Letters, followed by the error of those on a bad sector.
+pub(crate) type Page = Vec<Result<DeadLetter, StorageError>>;
+
 /// What remains of a listing. It ends where each store ended at its start, so that a letter which is retried and fails again does not
 /// make it endless.
 #[derive(Debug, Clone)]
@@ -65,18 +68,19 @@ impl Listing {
         &mut self,
         volume: &mut Volume,
         store: Option<&mut Store>,
-    ) -> Result<Vec<DeadLetter>, StorageError> {
+    ) -> Result<Page, StorageError> {
         let (Some(store), Some((number, rest))) = (store, self.0.front_mut()) else {
             self.0.pop_front();
             return Ok(Vec::new());
         };
         let batch = store.dead.read(volume, rest.clone(), PAGE)?;
         let letters = batch.entries.into_iter();
-        let letters = letters.map(|it| DeadLetter::new(*number, it)).collect();
+        let letters = letters.map(|it| Ok(DeadLetter::new(*number, it)));
+        let page = letters.chain(batch.unreadable.map(Err)).collect();
         rest.start = batch.next;
         if rest.is_empty() {
             self.0.pop_front();
         }
-        batch.unreadable.map_or(Ok(letters), Err)
+        Ok(page)
     }
 }

@@ -128,6 +128,7 @@ impl Driver {
                     drop(ticket.send(result));
                 }
                 Effect::Call(attempt) => self.calls.push(attempt),
+                Effect::Recall(lane) => self.calls.recall(lane, &mut self.inputs),
                 Effect::Notify(destination, notice) => {
                     self.reporter.report(now(), destination.as_ref(), &notice);
                 }

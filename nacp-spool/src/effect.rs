@@ -20,6 +20,8 @@ pub(crate) enum Effect<T> {
     Settle(T, Result<(), SendError>),
     /// Make this call. Those of one lane start in the order of their effects.
     Call(Attempt),
+    /// Cancel the calls of this lane, and report each as interrupted.
+    Recall(u32),
     Notify(Option<Destination>, Notice),
 }
 
@@ -36,7 +38,7 @@ pub(crate) struct AttemptKey {
     pub(crate) place: Place,
 }
 
-/// The end of an attempt. Only a delivery has no error.
+/// The end of an attempt. A delivery has no error, and neither has a recalled call.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) key: AttemptKey,

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use nacp::AppId;
 
 use crate::config::Config;
-use crate::dead_letter::{DeadLetter, Listing};
+use crate::dead_letter::{DeadLetter, Listing, Page};
 use crate::disk::Disk;
 use crate::effect::{Effect, Notice, Outcome, Ticket};
 use crate::error::{OpenErrorKind, SendError, StorageError};
-use crate::lane::{Context, Lane};
+use crate::lane::{Context, Lane, Space};
 use crate::log::{Contents, MAX_RECORD_BYTES, Store, stored_len};
 use crate::record::Destination;
 use crate::status::Status;
@@ -197,14 +197,17 @@ impl<T: Ticket> Engine<T> {
 
     /// Makes the removals durable, and frees space. What fails is reported, and repeated after a delay.
     pub(crate) fn save(&mut self) -> Result<(), StorageError> {
-        let keeps_open = !self.is_disk_full && self.lanes.len() <= KEPT_OPEN;
+        let space = match self.is_disk_full {
+            true => Space::Full,
+            false if self.lanes.len() > KEPT_OPEN => Space::Tight,
+            false => Space::Plenty,
+        };
         let (cx, mut result, mut has_compacted) = (&mut self.cx, Ok(()), false);
         for lane in self.lanes.values_mut() {
-            has_compacted |= lane.compact(cx, self.is_disk_full);
-            result = lane
-                .store_mut()
-                .save(&mut cx.volume, keeps_open)
-                .and(result);
+            match lane.save(cx, space) {
+                Ok(has_more) => has_compacted |= has_more,
+                Err(error) => result = Err(error),
+            }
         }
         self.lanes.retain(|_, lane| !lane.is_unused());
         (self.routes).retain(|_, number| self.lanes.contains_key(number));
@@ -229,10 +232,7 @@ impl<T: Ticket> Engine<T> {
     }
 
     /// Returns the next page of a listing, which is empty only at its end.
-    pub(crate) fn read_dead(
-        &mut self,
-        rest: &mut Listing,
-    ) -> Result<Vec<DeadLetter>, StorageError> {
+    pub(crate) fn read_dead(&mut self, rest: &mut Listing) -> Result<Page, StorageError> {
         while let Some(number) = rest.store() {
             let store = self.lanes.get_mut(&number).map(Lane::store_mut);
             let page = rest.read(&mut self.cx.volume, store)?;

@@ -49,6 +49,16 @@ impl<T> Context<T> {
     }
 }
 
+/// How hard a save tries to free space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Space {
+    /// An empty queue keeps its last file.
+    Plenty,
+    Tight,
+    /// The last file is also replaced if that frees space.
+    Full,
+}
+
 pub(crate) struct Lane<T> {
     destination: Destination,
     store: Store,
@@ -103,21 +113,26 @@ impl<T: Ticket> Lane<T> {
 
     pub(crate) fn handle_outcome(&mut self, cx: &mut Context<T>, outcome: Outcome) {
         let (place, verdict) = (outcome.key.place, outcome.verdict);
-        self.last_error.clone_from(&outcome.error);
-        match outcome.error {
-            Some(error) if verdict == Verdict::Dead => return self.condemned.push((place, error)),
-            Some(error) => cx.notify(Some(&self.destination), Notice::Retrying(error)),
-            None => {
-                let len = self.schedule.len_in_flight(place).unwrap_or_default();
-                self.store.calls.remove(place, len);
+        if verdict == Verdict::Delivered {
+            let len = self.schedule.len_in_flight(place).unwrap_or_default();
+            self.store.calls.remove(place, len);
+            self.last_error = None;
+        } else if let Some(error) = outcome.error {
+            self.last_error = Some(Arc::clone(&error));
+            if verdict == Verdict::Dead {
+                return self.condemned.push((place, error));
             }
+            cx.notify(Some(&self.destination), Notice::Retrying(error));
         }
-        self.schedule.finish(cx.now, place, verdict);
+        if self.schedule.finish(cx.now, place, verdict) {
+            cx.effects.push_back(Effect::Recall(self.store.number()));
+        }
     }
 
     /// Stores the dead letters. A record whose letter cannot be stored is retried, like any other that has failed.
     pub(crate) fn bury(&mut self, cx: &mut Context<T>) {
-        let condemned = std::mem::take(&mut self.condemned);
+        let mut condemned = std::mem::take(&mut self.condemned);
+        condemned.sort_unstable_by_key(|(place, _)| *place);
         let mut entries = Vec::new();
         for (place, error) in &condemned {
             let read = (self.store.calls).read(&mut cx.volume, place.alone(), Load::ONE);
@@ -195,14 +210,19 @@ impl<T: Ticket> Lane<T> {
         Effect::Call(Attempt { key, id, call })
     }
 
-    /// Frees one segment that only a few failing records hold. Returns whether there was one.
-    pub(crate) fn compact(&mut self, cx: &mut Context<T>, is_disk_full: bool) -> bool {
-        let sparse = (self.store.calls.sparse_segments(is_disk_full))
+    /// Saves the removals, and frees a segment that only a few failing records hold. Returns whether there may be more to free.
+    pub(crate) fn save(&mut self, cx: &mut Context<T>, space: Space) -> Result<bool, StorageError> {
+        let keeps_open = space == Space::Plenty;
+        self.store.save(&mut cx.volume, keeps_open)?;
+        let sparse = (self.store.calls.sparse_segments(space == Space::Full))
             .find(|segment| self.schedule.has_only_chronic(segment));
-        sparse.is_some_and(|segment| {
-            let compacted = self.store.compact(&mut cx.volume, segment);
-            cx.check(compacted).is_ok()
-        })
+        let Some(segment) = sparse else {
+            return Ok(false);
+        };
+        // A crash before the next save repeats what is moved, so the limit on unsaved removals applies.
+        let moved = (self.store).compact(&mut cx.volume, segment, cx.config.unsaved_removals());
+        let saved = self.store.save(&mut cx.volume, keeps_open);
+        moved.and(saved).map(|()| true)
     }
 
     /// Retries or deletes those of the letters that are still here, and makes that durable. Returns their number.

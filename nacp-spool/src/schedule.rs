@@ -29,14 +29,26 @@ pub(crate) enum Verdict {
     Failed,
     /// There was no response. The record may be the cause, as when its handler hangs or crashes the server.
     Unanswered,
-    /// The call never left, so the record cannot be the cause.
+    /// There was no response, and the destination's link is not online. Or the call was recalled.
+    Interrupted,
+    /// The call never left, because the destination is not online.
     Unreachable,
+    /// The call was not made, because the user's header function failed.
+    NoHeaders,
+}
+
+impl Verdict {
+    const fn is_outage(self) -> bool {
+        matches!(self, Self::Interrupted | Self::Unreachable)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Source {
-    /// A failed record whose own timer has expired.
-    Timer,
+    /// The oldest record that has failed at most once. After an outage, these restore the order.
+    Returned,
+    /// The record that has failed more often, and whose timer expired first.
+    Suspect,
     /// The oldest records that have had no attempt.
     Fresh,
     /// The failed records that have no timer.
@@ -60,6 +72,8 @@ struct Flight {
     /// The record's earlier failures, and when this attempt was due.
     failures: u8,
     due: Instant,
+    /// Whether it may have reached the destination, as far as is known here.
+    is_exposed: bool,
     started: Instant,
     timeout: Duration,
     /// The calls in flight at its start, including itself.
@@ -82,6 +96,8 @@ pub(crate) struct Schedule {
     window: usize,
     max_window: usize,
     is_ordered: bool,
+    /// Whether the calls in flight have been recalled, and some have yet to return.
+    is_recalling: bool,
     retries: Retries,
     health: Health,
 }
@@ -97,6 +113,7 @@ impl Schedule {
             window: FIRST_WINDOW.min(max_window),
             max_window,
             is_ordered: config.is_ordered,
+            is_recalling: false,
             retries: Retries::new(config),
             health: Health::default(),
         }
@@ -111,17 +128,18 @@ impl Schedule {
         self.flights.get(&place).map(|flight| flight.len)
     }
 
-    /// Returns whether every live record of the span has failed so often that its order no longer matters.
+    /// Returns whether every live record of the span keeps failing, so that its order no longer matters.
     pub(crate) fn has_only_chronic(&self, span: &Span) -> bool {
         !self.is_ordered
             && span.end <= self.fresh
             && self.flights.range(span.clone()).next().is_none()
-            && !self.retries.has_timer_in(span.clone())
+            && (self.health.retries_fail() || !self.retries.has_timer_in(span.clone()))
     }
 
     pub(crate) fn pick(&mut self, now: Instant, queue: &Queue) -> Option<Pick> {
         let is_heavy = self.flights.len() >= MIN_WINDOW && self.flight_bytes >= WINDOW_BYTES;
-        if self.flights.len() >= self.window || is_heavy || queue.load().records == 0 {
+        let is_full = self.flights.len() >= self.window || is_heavy;
+        if is_full || self.is_recalling || queue.load().records == 0 {
             return None;
         }
         self.retries.begin_sweep(now, self.fresh);
@@ -147,9 +165,10 @@ impl Schedule {
         // Records that keep failing may hang, so they get only half of the window.
         let suspect_room = (self.window / 2).max(1).saturating_sub(self.suspects);
         match source {
-            Source::Timer => {
-                let (place, failures) = self.retries.first_due(now)?;
-                (suspect_room > 0 || !retries::is_suspect(failures)).then(|| (place.alone(), 1))
+            Source::Returned => Some((self.retries.returned(now)?.alone(), 1)),
+            Source::Suspect => {
+                let place = self.retries.suspect(now).filter(|_| suspect_room > 0)?;
+                Some((place.alone(), 1))
             }
             Source::Fresh => {
                 let span = self.fresh..queue.span().end;
@@ -177,11 +196,10 @@ impl Schedule {
         timeout: Duration,
         random: &mut Random,
     ) -> bool {
-        let timer = self.retries.timer(entry.place);
         let is_chronic = entry.record.was_moved && !self.is_ordered;
-        let (failures, due) = match (pick.source, timer) {
+        let (failures, due) = match (pick.source, self.retries.timer(entry.place)) {
             _ if self.flights.contains_key(&entry.place) => return false,
-            (Source::Timer, Some(timer)) => timer,
+            (Source::Returned | Source::Suspect, Some(timer)) => timer,
             (_, Some(_)) => return false,
             (Source::Fresh, None) if is_chronic => {
                 self.retries.leave_to_sweep(now);
@@ -194,6 +212,7 @@ impl Schedule {
             len: entry.len,
             failures,
             due,
+            is_exposed: !self.health.is_away(),
             started: now,
             timeout,
             concurrent: self.flights.len() + 1,
@@ -210,7 +229,7 @@ impl Schedule {
     /// Moves past what a pick has read, once its records have been started. `next` is where the read has stopped.
     pub(crate) fn consume(&mut self, now: Instant, pick: &Pick, next: Place) {
         match pick.source {
-            Source::Timer => self.retries.cancel(pick.span.start),
+            Source::Returned | Source::Suspect => self.retries.cancel(pick.span.start),
             Source::Fresh => self.fresh = next,
             Source::Sweep => self.retries.advance_sweep(now, next),
             // Also if it could not be read, it must not be picked again at once.
@@ -223,22 +242,32 @@ impl Schedule {
         self.retries.leave_to_sweep(now);
     }
 
-    pub(crate) fn finish(&mut self, now: Instant, place: Place, verdict: Verdict) {
+    /// Returns whether the other calls in flight must be recalled. Left in the link's backlog, they would pass this one.
+    pub(crate) fn finish(&mut self, now: Instant, place: Place, verdict: Verdict) -> bool {
         let Some(flight) = self.flights.remove(&place) else {
-            return;
+            return false;
         };
         self.flight_bytes -= u64::from(flight.len);
         self.suspects -= usize::from(flight.is_suspect());
         self.health.finish(place, verdict, flight.failures > 0);
+        let failures = flight.failures;
         match verdict {
             Verdict::Delivered | Verdict::Dead => self.fit_window(now, &flight),
             // A probe has taken it ahead of its turn, which is still to come.
             _ if place >= self.fresh => {}
-            Verdict::Unreachable => self.retries.set(now, place, flight.failures, flight.due),
-            Verdict::Failed | Verdict::Unanswered => {
-                self.retries.back_off(now, place, flight.failures);
+            Verdict::Failed | Verdict::Unanswered => self.retries.back_off(now, place, failures),
+            // It may have crashed the server. If that happens twice, the others go first.
+            Verdict::Interrupted if flight.is_exposed && failures > 0 => {
+                self.retries.back_off(now, place, failures);
+            }
+            Verdict::Interrupted if flight.is_exposed => self.retries.set(now, place, 1, now),
+            Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders => {
+                self.retries.set(now, place, failures, flight.due);
             }
         }
+        let was_recalling = self.is_recalling;
+        self.is_recalling = (was_recalling || verdict.is_outage()) && self.has_flights();
+        self.is_recalling && !was_recalling
     }
 
     /// Keeps as many calls in flight as the destination finishes in half of their timeout. With more, a slow link or a sequential
@@ -252,6 +281,7 @@ impl Schedule {
 
     pub(crate) fn handle_online(&mut self) {
         self.health.handle_online();
+        (self.flights.values_mut()).for_each(|flight| flight.is_exposed = true);
     }
 
     /// Returns the next deadline after `now`. What is due earlier waits for a response, or for a later deadline.

@@ -48,11 +48,19 @@ impl Snapshot {
 
     fn load(path: &Path) -> Result<Contents, OpenErrorKind> {
         let mut folder = Folder::open(path)?;
+        let files = folder.list().map_err(StorageError::of)?;
         // An empty folder may become a spool, but to report it as an empty one would hide a wrong path.
-        if !has_marker(&folder.list().map_err(StorageError::of)?) {
+        if !has_marker(&files) {
             return Err(OpenErrorKind::NotASpool);
         }
-        Contents::load(Box::new(folder), &Config::default(), 0)
+        let mut contents = Contents::load(Box::new(Folder::open(path)?), &Config::default(), 0)?;
+        // Beside a writer, what seemed to be missing may have been delivered, or was still to be written.
+        if folder.list().map_err(StorageError::of)? == files {
+            let found = contents.stores.iter_mut().map(|it| it.1.take_damaged());
+            let damaged = &mut contents.volume.losses.damaged;
+            *damaged = damaged.saturating_add(found.sum());
+        }
+        Ok(contents)
     }
 
     /// Returns the depth at the time of [`read`](Self::read).
@@ -60,7 +68,8 @@ impl Snapshot {
         &self.status
     }
 
-    /// Reads the dead letters of each destination, oldest first. It ends after an error.
+    /// Reads the dead letters of each destination, oldest first. An error stands for letters on a bad sector, or ends the
+    /// listing if a whole file cannot be read.
     pub fn dead_letters(&mut self) -> impl Iterator<Item = Result<DeadLetter, StorageError>> {
         let Contents { volume, stores } = &mut self.contents;
         let mut listing = Some(Listing::new(stores.iter().map(|(_, store)| store)));
@@ -69,7 +78,7 @@ impl Snapshot {
             let mut stores = stores.iter_mut().map(|(_, store)| store);
             let store = stores.find(|store| store.number() == number);
             Some(match listing.as_mut()?.read(volume, store) {
-                Ok(page) => page.into_iter().map(Ok).collect(),
+                Ok(page) => page,
                 Err(error) => {
                     listing = None;
                     vec![Err(error)]

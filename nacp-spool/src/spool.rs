@@ -182,7 +182,7 @@ impl fmt::Debug for Spool {
 pub struct DeadLetters {
     spool: Spool,
     rest: Option<Listing>,
-    page: vec::IntoIter<DeadLetter>,
+    page: vec::IntoIter<Result<DeadLetter, StorageError>>,
 }
 
 impl DeadLetters {
@@ -190,7 +190,7 @@ impl DeadLetters {
     ///
     /// # Errors
     ///
-    /// Fails if the disk does, or the spool is closed. The next call tries the same page again.
+    /// Fails if the disk does, or the spool is closed. The next call continues after a bad sector, and otherwise tries again.
     ///
     /// # Cancel safety
     ///
@@ -205,6 +205,6 @@ impl DeadLetters {
             let (page, rest) = read.await?;
             (self.page, self.rest) = (page.into_iter(), Some(rest));
         }
-        Ok(self.page.next())
+        Ok(self.page.next().transpose()?)
     }
 }

@@ -1,6 +1,6 @@
 //! Makes the attempts, with fresh headers, and judges how they end (specification, 19.3.1).
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -11,7 +11,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use nacp::{Headers, NApp, Payload, RawRequest, RequestError, Undelivered};
+use nacp::monitor::LinkState;
+use nacp::{AppId, Headers, NApp, Payload, RawRequest, RequestError, Undelivered};
 
 use super::turn::Input;
 use crate::effect::{Attempt, AttemptKey, Outcome};
@@ -38,10 +39,10 @@ pub(crate) struct Hooks {
 pub(super) struct Calls {
     app: NApp,
     hooks: Hooks,
-    /// Its futures are first polled, and so sent, in the order in which they were pushed.
-    running: FuturesUnordered<Running>,
+    /// Each lane's calls are first polled, and so sent, in the order in which they were pushed.
+    running: BTreeMap<u32, FuturesUnordered<Running>>,
     /// The attempts that wait for their lane's headers. They share one result, which keeps their order.
-    waiting: HashMap<u32, Vec<Attempt>>,
+    waiting: BTreeMap<u32, Vec<Attempt>>,
     computing: FuturesUnordered<BoxFuture<'static, (u32, Result<Headers, RequestError>)>>,
 }
 
@@ -50,8 +51,8 @@ impl Calls {
         Self {
             app,
             hooks,
-            running: FuturesUnordered::new(),
-            waiting: HashMap::new(),
+            running: BTreeMap::new(),
+            waiting: BTreeMap::new(),
             computing: FuturesUnordered::new(),
         }
     }
@@ -69,11 +70,30 @@ impl Calls {
         waiting.push(attempt);
     }
 
-    fn start(&self, Attempt { key, id, mut call }: Attempt, fresh: &Headers) {
+    fn start(&mut self, Attempt { key, id, mut call }: Attempt, fresh: &Headers) {
         call.headers.extend(fresh.clone());
         call.headers.insert(ID_HEADER.to_owned(), id.to_string());
+        let to = call.to.clone();
         let request = self.app.request_detached(call);
-        self.running.push(Running { key, request });
+        let running = self.running.entry(key.lane).or_default();
+        running.push(Running { key, to, request });
+    }
+
+    pub(super) fn recall(&mut self, lane: u32, inputs: &mut Vec<Input>) {
+        let recalled = self.running.remove(&lane).unwrap_or_default();
+        let unsent = self.waiting.remove(&lane).unwrap_or_default();
+        let keys = recalled
+            .iter()
+            .map(|it| it.key)
+            .chain(unsent.iter().map(|it| it.key));
+        let verdict = Verdict::Interrupted;
+        inputs.extend(keys.map(|key| {
+            Input::Outcome(Outcome {
+                key,
+                verdict,
+                error: None,
+            })
+        }));
     }
 
     /// Advances the calls, and adds the outcomes of those that have ended.
@@ -82,45 +102,58 @@ impl Calls {
             for attempt in self.waiting.remove(&lane).unwrap_or_default() {
                 match &headers {
                     Ok(headers) => self.start(attempt, headers),
-                    Err(error) => inputs.push(self.outcome(attempt.key, Some(error))),
+                    Err(error) => inputs.push(outcome(attempt.key, Verdict::NoHeaders, error)),
                 }
             }
         }
-        while let Poll::Ready(Some((key, result))) = self.running.poll_next_unpin(cx) {
-            inputs.push(self.outcome(key, result.as_ref().err()));
-        }
+        self.running.retain(|_, running| {
+            while let Poll::Ready(Some((key, to, result))) = running.poll_next_unpin(cx) {
+                inputs.push(match result {
+                    Ok(_) => Input::Outcome(Outcome {
+                        key,
+                        verdict: Verdict::Delivered,
+                        error: None,
+                    }),
+                    Err(error) => outcome(key, judge(&self.app, &self.hooks, to, &error), &error),
+                });
+            }
+            !running.is_empty()
+        });
     }
+}
 
-    fn outcome(&self, key: AttemptKey, error: Option<&RequestError>) -> Input {
-        let text = |error: &RequestError| {
-            let text = error.to_string();
-            text[..text.floor_char_boundary(MAX_ERROR_BYTES)].into()
-        };
-        Input::Outcome(Outcome {
-            key,
-            verdict: error.map_or(Verdict::Delivered, |error| self.judge(error)),
-            error: error.map(text),
-        })
-    }
+fn outcome(key: AttemptKey, verdict: Verdict, error: &RequestError) -> Input {
+    let text = error.to_string();
+    let error = Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].into());
+    Input::Outcome(Outcome {
+        key,
+        verdict,
+        error,
+    })
+}
 
-    fn judge(&self, error: &RequestError) -> Verdict {
-        let is_unsent = matches!(error, RequestError::HeaderFunction(_))
-            || matches!(
-                error.undelivered(),
-                Some(Undelivered::NoRoute | Undelivered::Unreachable | Undelivered::Terminated)
-            );
-        let is_final = |ask: &Classifier| catch_unwind(AssertUnwindSafe(|| ask(error))).ok();
-        if is_unsent {
-            Verdict::Unreachable
-        } else if error.is_permanent()
-            || self.hooks.is_final.as_ref().and_then(is_final) == Some(true)
-        {
-            Verdict::Dead
-        } else if error.rejection().is_some() {
-            Verdict::Failed
-        } else {
-            Verdict::Unanswered
-        }
+fn judge(app: &NApp, hooks: &Hooks, to: Option<AppId>, error: &RequestError) -> Verdict {
+    use Undelivered::{NoRoute, Terminated, Unreachable};
+    let accepts = |ask: &Classifier| catch_unwind(AssertUnwindSafe(|| ask(error))).unwrap_or(false);
+    let is_away = |to| {
+        app.link(&to)
+            .is_none_or(|link| link.state != LinkState::Online)
+    };
+    if matches!(
+        error.undelivered(),
+        Some(NoRoute | Unreachable | Terminated)
+    ) {
+        Verdict::Unreachable
+    } else if error.is_permanent() {
+        Verdict::Dead
+    } else if error.rejection().is_none() && to.is_some_and(is_away) {
+        Verdict::Interrupted
+    } else if hooks.is_final.as_ref().is_some_and(accepts) {
+        Verdict::Dead
+    } else if error.rejection().is_some() {
+        Verdict::Failed
+    } else {
+        Verdict::Unanswered
     }
 }
 
@@ -137,13 +170,16 @@ async fn compute(function: HeaderFunction, to: Destination) -> Result<Headers, R
 
 struct Running {
     key: AttemptKey,
+    to: Option<AppId>,
     request: RawRequest,
 }
 
 impl Future for Running {
-    type Output = (AttemptKey, Result<Payload, RequestError>);
+    type Output = (AttemptKey, Option<AppId>, Result<Payload, RequestError>);
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.request.poll_unpin(cx).map(|result| (self.key, result))
+        self.request
+            .poll_unpin(cx)
+            .map(|result| (self.key, self.to.take(), result))
     }
 }

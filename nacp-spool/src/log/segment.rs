@@ -295,7 +295,9 @@ impl Segment {
     ) -> Result<(), StorageError> {
         let own = self.span();
         let (mut at, until) = (span.start.max(own.start), span.end.min(own.end));
-        let (offsets, indexes) = (at.offset..own.end.offset, at.index..own.end.index);
+        // A frame's length must not allocate more than a truncated file has.
+        let offsets = at.offset..own.end.offset.min(self.allocated);
+        let indexes = at.index..own.end.index;
         let mut scanner = Scanner::new(disk, &self.name, self.salt(), offsets, indexes);
         while let Some(live) = self.marks.first_live(at.index..until.index) {
             if batch.is_full() {

@@ -149,16 +149,19 @@ impl Store {
         self.transfer(volume, entries, Kind::Dead, Kind::Calls)
     }
 
-    /// Moves the live records of a segment to the end of the queue, so that the next save deletes it.
+    /// Moves up to `count` live records of a segment to the end of the queue. Once it has none, the next save deletes it.
     pub(crate) fn compact(
         &mut self,
         volume: &mut Volume,
         segment: Span,
+        count: usize,
     ) -> Result<(), StorageError> {
         if segment.end == self.calls.span().end {
             self.calls.close_last(volume);
         }
-        let mut batch = self.calls.read(volume, segment, Load::records(u64::MAX))?;
+        let mut batch = self
+            .calls
+            .read(volume, segment, Load::records(count as u64))?;
         if let Some(error) = batch.unreadable {
             return Err(error);
         }

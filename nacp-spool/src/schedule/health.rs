@@ -14,7 +14,13 @@ const FIRST_DELAY: Duration = Duration::from_millis(100);
 const LAST_DELAY: Duration = Duration::from_secs(10);
 
 /// Probes take turns, since any one record may be at fault.
-const ROTATION: [Source; 4] = [Source::Timer, Source::Fresh, Source::Sweep, Source::Newest];
+const ROTATION: [Source; 5] = [
+    Source::Returned,
+    Source::Fresh,
+    Source::Suspect,
+    Source::Sweep,
+    Source::Newest,
+];
 
 #[derive(Debug, Default)]
 pub(super) struct Health {
@@ -22,6 +28,8 @@ pub(super) struct Health {
     first_failures: u8,
     retry_failures: u8,
     last_failure: Option<Verdict>,
+    /// Whether the destination has not been online since a call failed to reach it.
+    is_away: bool,
     probe: Option<Place>,
     next_probe: Option<Instant>,
     delay: Duration,
@@ -29,22 +37,39 @@ pub(super) struct Health {
 }
 
 impl Health {
-    fn is_unreachable(&self) -> bool {
-        self.last_failure == Some(Verdict::Unreachable)
+    pub(super) const fn is_away(&self) -> bool {
+        self.is_away
     }
 
-    fn is_down(&self) -> bool {
+    /// Returns whether retries keep failing although they arrive.
+    pub(super) const fn retries_fail(&self) -> bool {
+        self.retry_failures >= OUTAGE && !self.is_unreachable()
+    }
+
+    const fn is_unreachable(&self) -> bool {
+        matches!(
+            self.last_failure,
+            Some(Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders)
+        )
+    }
+
+    const fn is_down(&self) -> bool {
         self.is_unreachable() || self.first_failures >= OUTAGE
     }
 
     /// Returns the sources that may fill the window, in the order of their priority.
-    pub(super) fn open_sources(&self) -> &'static [Source] {
+    pub(super) const fn open_sources(&self) -> &'static [Source] {
         if self.is_down() {
             &[]
         } else if self.retry_failures >= OUTAGE {
             &[Source::Fresh]
         } else {
-            &[Source::Timer, Source::Sweep, Source::Fresh]
+            &[
+                Source::Returned,
+                Source::Suspect,
+                Source::Sweep,
+                Source::Fresh,
+            ]
         }
     }
 
@@ -57,7 +82,7 @@ impl Health {
         let sources = ROTATION.into_iter().cycle().skip(turn).take(ROTATION.len());
         sources.filter(move |source| match source {
             Source::Newest => is_due && is_refused,
-            Source::Timer | Source::Fresh | Source::Sweep => {
+            Source::Returned | Source::Suspect | Source::Fresh | Source::Sweep => {
                 is_due && !self.open_sources().contains(source)
             }
         })
@@ -83,6 +108,7 @@ impl Health {
 
     pub(super) fn finish(&mut self, place: Place, verdict: Verdict, is_retry: bool) {
         self.probe.take_if(|probe| *probe == place);
+        self.is_away = verdict.is_outage();
         let failures = match is_retry {
             true => &mut self.retry_failures,
             false => &mut self.first_failures,
@@ -90,7 +116,7 @@ impl Health {
         match verdict {
             Verdict::Delivered | Verdict::Dead => return self.succeed(is_retry),
             Verdict::Failed | Verdict::Unanswered => *failures = failures.saturating_add(1),
-            Verdict::Unreachable => {}
+            Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders => {}
         }
         self.last_failure = Some(verdict);
     }
@@ -104,8 +130,9 @@ impl Health {
         (self.first_failures, self.last_failure, self.next_probe) = (0, None, None);
     }
 
-    pub(super) fn handle_online(&mut self) {
-        self.last_failure = None;
+    /// The window stays closed until a probe succeeds. So a record that crashes the server takes no others with it.
+    pub(super) const fn handle_online(&mut self) {
+        self.is_away = false;
         (self.delay, self.next_probe) = (Duration::ZERO, None);
     }
 

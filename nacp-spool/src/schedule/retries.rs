@@ -23,7 +23,9 @@ pub(super) const fn is_suspect(failures: u8) -> bool {
 #[derive(Debug)]
 pub(super) struct Retries {
     timers: BTreeMap<Place, (u8, Instant)>,
-    by_due: BTreeSet<(Instant, Place)>,
+    /// Each timer is in one of these two.
+    returned: BTreeSet<Place>,
+    suspects: BTreeSet<(Instant, Place)>,
     capacity: usize,
     /// In strict order, the one failed record keeps its timer.
     is_ordered: bool,
@@ -41,7 +43,8 @@ impl Retries {
     pub(super) fn new(config: &Config) -> Self {
         Self {
             timers: BTreeMap::new(),
-            by_due: BTreeSet::new(),
+            returned: BTreeSet::new(),
+            suspects: BTreeSet::new(),
             capacity: config.timed_retries.max(config.window),
             is_ordered: config.is_ordered,
             sweep: Sweep::Idle,
@@ -67,12 +70,16 @@ impl Retries {
             return self.leave_to_sweep(now);
         }
         self.timers.insert(place, (failures, due));
-        self.by_due.insert((due, place));
+        match is_suspect(failures) {
+            true => self.suspects.insert((due, place)),
+            false => self.returned.insert(place),
+        };
     }
 
     pub(super) fn cancel(&mut self, place: Place) {
         if let Some((_, due)) = self.timers.remove(&place) {
-            self.by_due.remove(&(due, place));
+            self.returned.remove(&place);
+            self.suspects.remove(&(due, place));
         }
     }
 
@@ -85,10 +92,21 @@ impl Retries {
         self.timers.range(span).next().is_some()
     }
 
-    /// Returns the record that has been due for the longest, and its failures.
-    pub(super) fn first_due(&self, now: Instant) -> Option<(Place, u8)> {
-        let (_, place) = self.by_due.first().filter(|(due, _)| *due <= now)?;
-        Some((*place, self.timer(*place)?.0))
+    fn first_returned(&self) -> Option<(Instant, Place)> {
+        let place = self.returned.first()?;
+        Some((self.timers.get(place)?.1, *place))
+    }
+
+    /// Returns the oldest record that is not a suspect, if it is due.
+    pub(super) fn returned(&self, now: Instant) -> Option<Place> {
+        let (due, place) = self.first_returned()?;
+        (due <= now).then_some(place)
+    }
+
+    /// Returns the suspect that has been due for the longest.
+    pub(super) fn suspect(&self, now: Instant) -> Option<Place> {
+        let (due, place) = self.suspects.first()?;
+        (*due <= now).then_some(*place)
     }
 
     pub(super) fn leave_to_sweep(&mut self, now: Instant) {
@@ -127,11 +145,16 @@ impl Retries {
         }
     }
 
-    pub(super) fn deadlines(&self) -> [Option<Instant>; 2] {
+    pub(super) fn deadlines(&self) -> [Option<Instant>; 3] {
         let sweep = match self.sweep {
             Sweep::Due(due) => Some(due),
             Sweep::Idle | Sweep::Running { .. } => None,
         };
-        [self.by_due.first().map(|(due, _)| *due), sweep]
+        let due = |timer: Option<(Instant, Place)>| timer.map(|(due, _)| due);
+        [
+            due(self.first_returned()),
+            due(self.suspects.first().copied()),
+            sweep,
+        ]
     }
 }

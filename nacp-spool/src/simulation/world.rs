@@ -1,0 +1,500 @@
+//! A sender with its spool, its servers, and the oracle that watches them.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::iter;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use nacp::service::DetachedCall;
+use nacp::{AppId, Payload};
+use nacp_test_support::dice::Dice;
+
+use super::medium::{Faults, Medium};
+use super::oracle::Oracle;
+use crate::config::Config;
+use crate::dead_letter::DeadLetter;
+use crate::effect::{Attempt, AttemptKey, Effect, Notice, Outcome, Ticket};
+use crate::engine::Engine;
+use crate::error::SendError;
+use crate::record::{CallId, Destination, Record};
+use crate::schedule::Verdict;
+use crate::status::Status;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Server {
+    Up,
+    /// There is no link, so calls fail at once.
+    Away,
+    /// The link is offline, so calls wait in its backlog until their timeout, or until it returns.
+    Offline,
+    NoHeaders,
+    DatabaseDown,
+    Silent,
+    /// It is up, and runs one handler at a time, for so many milliseconds.
+    Sequential(u64),
+}
+
+/// What a server that is up does with a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Good,
+    FailsFor(u32),
+    Poison,
+    Hangs,
+    Permanent,
+    /// The server crashes, and stays away for a while.
+    Crashes,
+    /// The handler succeeds, and the first response is lost.
+    ResponseLost,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stop {
+    Close,
+    Kill,
+    PowerCut,
+}
+
+#[derive(Debug)]
+pub(super) struct Pending(usize, Rc<Cell<bool>>);
+
+impl Ticket for Pending {
+    fn is_cancelled(&self) -> bool {
+        self.1.get()
+    }
+}
+
+pub(super) struct World {
+    pub(super) config: Config,
+    pub(super) medium: Medium,
+    pub(super) oracle: Oracle,
+    pub(super) dice: Dice,
+    engine: Option<Engine<Pending>>,
+    epoch: Instant,
+    pub(super) now: Duration,
+    pub(super) latency: Duration,
+    servers: BTreeMap<usize, Server>,
+    busy_until: Duration,
+    /// Each send's destination and fate.
+    pub(super) sends: Vec<(usize, Fate)>,
+    pub(super) unsettled: BTreeMap<usize, Rc<Cell<bool>>>,
+    responses: BTreeMap<(Duration, AttemptKey), (usize, Verdict)>,
+    backlog: Vec<(AttemptKey, usize)>,
+    /// When each crashed server returns.
+    restarts: BTreeMap<usize, Duration>,
+    /// What has happened, for the directed tests.
+    pub(super) attempts: Vec<(Duration, usize)>,
+    pub(super) delivered: Vec<usize>,
+    pub(super) errors: Vec<(usize, SendError)>,
+    pub(super) notices: Vec<Notice>,
+}
+
+fn app(destination: usize) -> AppId {
+    AppId::new(format!("server-{destination}")).unwrap()
+}
+
+impl World {
+    /// Returns a world whose sender has not started.
+    pub(super) fn new(config: Config, medium: Medium, seed: u64) -> Self {
+        Self {
+            oracle: Oracle::new(config.clone()),
+            config,
+            medium,
+            dice: Dice::new(seed),
+            engine: None,
+            epoch: tokio::time::Instant::now().into_std(),
+            now: Duration::ZERO,
+            latency: Duration::from_millis(10),
+            servers: BTreeMap::new(),
+            busy_until: Duration::ZERO,
+            sends: Vec::new(),
+            unsettled: BTreeMap::new(),
+            responses: BTreeMap::new(),
+            backlog: Vec::new(),
+            restarts: BTreeMap::new(),
+            attempts: Vec::new(),
+            delivered: Vec::new(),
+            errors: Vec::new(),
+            notices: Vec::new(),
+        }
+    }
+
+    /// Copies a world whose sender has been killed, with another disk.
+    pub(super) fn fork(&self, medium: Medium) -> Self {
+        Self {
+            oracle: self.oracle.clone(),
+            sends: self.sends.clone(),
+            now: self.now,
+            ..Self::new(self.config.clone(), medium, 1)
+        }
+    }
+
+    pub(super) const fn is_running(&self) -> bool {
+        self.engine.is_some()
+    }
+
+    pub(super) fn status(&self) -> Status {
+        self.engine.as_ref().unwrap().status()
+    }
+
+    pub(super) fn faults(&mut self, change: impl FnOnce(&mut Faults)) {
+        let faults = &mut self.medium.state().faults;
+        change(faults);
+        self.oracle.has_had_read_fault |= faults.failing_reads > 0 || faults.bad_byte.is_some();
+        self.oracle.has_had_disk_fault |= faults.capacity.is_some()
+            || faults.is_read_only
+            || faults.failing_syncs + faults.failing_writes > 0;
+    }
+
+    /// Opens the spool, which a faulty disk may prevent.
+    pub(super) fn start(&mut self) {
+        self.oracle.audit(&self.medium);
+        self.oracle.start();
+        let (disk, seed) = (Box::new(self.medium.clone()), self.dice.next());
+        match Engine::open(self.epoch + self.now, disk, self.config.clone(), seed) {
+            Ok(engine) => self.engine = Some(engine),
+            Err(error) => {
+                let oracle = &self.oracle;
+                let is_faulty = oracle.has_had_disk_fault || oracle.has_had_read_fault;
+                let is_dead = self.medium.state().is_dead();
+                assert!(
+                    is_faulty || is_dead,
+                    "19.6.1 the spool does not open: {error}"
+                );
+            }
+        }
+        self.turn();
+    }
+
+    pub(super) fn stop(&mut self, how: Stop) {
+        if let Some(engine) = self.engine.as_mut().filter(|_| how == Stop::Close) {
+            let is_closed = engine.close().is_ok();
+            let status = engine.status();
+            self.apply_effects();
+            if is_closed && !self.oracle.has_had_disk_fault {
+                let stored = self.oracle.clone().audit(&self.medium).len() as u64;
+                assert!(
+                    stored <= status.records,
+                    "19.2.3 a close leaves removals unsaved: {stored}"
+                );
+            }
+        }
+        self.engine = None;
+        self.responses.clear();
+        self.backlog.clear();
+        self.unsettled.clear();
+        self.medium.state().fatal_operation = None;
+        self.oracle.stop(how == Stop::PowerCut);
+        if how == Stop::PowerCut {
+            let odds = self.dice.pick(&[1, 2, 2, 8, usize::MAX]);
+            self.medium.state().cut_power(|| self.dice.one_in(odds));
+        }
+    }
+
+    pub(super) fn restart(&mut self, how: Stop) {
+        self.stop(how);
+        self.start();
+    }
+
+    /// Hands a record to the engine, for its next turn. Its argument has at least `len` bytes.
+    pub(super) fn offer(&mut self, destination: usize, fate: Fate, len: usize) {
+        let mut argument = format!("<{}>", self.sends.len()).into_bytes();
+        argument.resize(argument.len().max(len + 3), b'.');
+        self.offer_bytes(destination, fate, argument);
+    }
+
+    pub(super) fn offer_bytes(&mut self, destination: usize, fate: Fate, argument: Vec<u8>) {
+        let Some(engine) = &mut self.engine else {
+            return;
+        };
+        let number = self.sends.len();
+        let mut call = DetachedCall::new(
+            Some(app(destination)),
+            "report",
+            Payload::byte_string(argument),
+        );
+        call.timeout = Some(self.config.timeout);
+        let record = Record::new(CallId::new((number as u128).to_le_bytes()), call);
+        let ticket = Pending(number, Rc::default());
+        self.unsettled.insert(number, Rc::clone(&ticket.1));
+        self.sends.push((destination, fate));
+        let to = Destination::of(&record.call);
+        engine.handle_send(self.epoch + self.now, to, record.encode(), ticket);
+        self.oracle.send(record);
+    }
+
+    /// Sends records concurrently.
+    pub(super) fn send(&mut self, destination: usize, fate: Fate, count: usize) {
+        (0..count).for_each(|_| self.offer(destination, fate, 20));
+        self.turn();
+    }
+
+    pub(super) fn cancel(&mut self, number: usize) {
+        if let Some(is_cancelled) = self.unsettled.remove(&number) {
+            is_cancelled.set(true);
+        }
+    }
+
+    pub(super) fn set_server(&mut self, destination: usize, server: Server) {
+        let is_away = |server| matches!(server, Server::Away | Server::Offline);
+        self.restarts.remove(&destination);
+        let was_away = self
+            .servers
+            .insert(destination, server)
+            .is_some_and(is_away);
+        if let Some(engine) = self
+            .engine
+            .as_mut()
+            .filter(|_| was_away && !is_away(server))
+        {
+            engine.handle_online(&app(destination), false);
+            let own = self
+                .backlog
+                .extract_if(.., |(_, number)| self.sends[*number].0 == destination);
+            for (key, number) in Vec::from_iter(own) {
+                self.responses.retain(|(_, other), _| *other != key);
+                self.serve(key, number);
+            }
+            self.turn();
+        }
+    }
+
+    pub(super) fn dead_letters(&mut self) -> Vec<DeadLetter> {
+        let Some(engine) = &mut self.engine else {
+            return Vec::new();
+        };
+        let mut listing = engine.list_dead();
+        let pages = iter::from_fn(|| {
+            engine
+                .read_dead(&mut listing)
+                .ok()
+                .filter(|it| !it.is_empty())
+        });
+        pages.flatten().flatten().collect()
+    }
+
+    pub(super) fn settle_dead(&mut self, letters: Vec<DeadLetter>, revives: bool) -> Option<usize> {
+        let engine = self.engine.as_mut()?;
+        (letters.iter()).for_each(|letter| self.oracle.settle_dead(letter.id, revives));
+        let count = engine.settle_dead(self.epoch + self.now, letters, revives);
+        self.turn();
+        count.ok()
+    }
+
+    /// Flips a bit of a stored record, `back` bytes before its argument.
+    pub(super) fn damage(&mut self, number: usize, back: usize) {
+        let mut state = self.medium.state();
+        if let Some((name, at)) = state.find(format!("<{number}>").as_bytes()) {
+            let flip =
+                |bytes: &mut Vec<u8>| bytes.get_mut(at - back).into_iter().for_each(|it| *it ^= 4);
+            state.corrupt(&name, flip);
+            self.oracle.damage(number);
+        }
+    }
+
+    /// Lets the engine work. If its process dies meanwhile, the caller must stop it.
+    pub(super) fn turn(&mut self) {
+        let Some(engine) = &mut self.engine else {
+            return;
+        };
+        engine.advance(self.epoch + self.now);
+        let is_idle = engine
+            .poll_timeout()
+            .is_none_or(|at| at > self.epoch + self.now);
+        assert!(is_idle, "a turn leaves a timer due: at {:?}", self.now);
+        self.apply_effects();
+    }
+
+    fn apply_effects(&mut self) {
+        let engine = self.engine.as_mut().unwrap();
+        let (effects, status) = (
+            Vec::from_iter(iter::from_fn(|| engine.poll_effect())),
+            engine.status(),
+        );
+        let is_dead = self.medium.state().is_dead();
+        for effect in effects {
+            match effect {
+                Effect::Notify(_, notice) => {
+                    self.oracle.notice(self.now, &notice);
+                    self.notices.push(notice);
+                }
+                // The driver gets the effects only after the turn.
+                Effect::Settle(..) | Effect::Call(_) | Effect::Recall(_) if is_dead => {}
+                Effect::Settle(Pending(number, _), result) => {
+                    self.unsettled.remove(&number);
+                    self.oracle.settle(self.now, number, &result, &status);
+                    self.errors
+                        .extend(result.err().map(|error| (number, error)));
+                }
+                Effect::Call(Attempt { key, id, call }) => {
+                    self.oracle.attempt(&Record::new(id, call));
+                    let number = self.oracle.number(id);
+                    self.attempts.push((self.now, number));
+                    self.serve(key, number);
+                }
+                Effect::Recall(lane) => {
+                    let own = self
+                        .responses
+                        .extract_if(.., |(_, key), _| key.lane == lane);
+                    for ((_, key), (number, _)) in Vec::from_iter(own) {
+                        self.responses
+                            .insert((self.now, key), (number, Verdict::Interrupted));
+                    }
+                    self.backlog.retain(|(key, _)| key.lane != lane);
+                }
+            }
+        }
+        match is_dead {
+            true => self.engine = None,
+            false => self.oracle.end_turn(self.now),
+        }
+    }
+
+    fn serve(&mut self, key: AttemptKey, number: usize) {
+        let (destination, fate) = &mut self.sends[number];
+        let server = self.servers.get(destination).copied().unwrap_or(Server::Up);
+        let (mut took, mut is_handled) = (self.latency, false);
+        if let Server::Sequential(millis) = server {
+            self.busy_until = self.busy_until.max(self.now) + Duration::from_millis(millis);
+            took += self.busy_until - self.now;
+        }
+        let mut verdict = match (server, *fate) {
+            (Server::Away, _) => Verdict::Unreachable,
+            (Server::NoHeaders, _) => Verdict::NoHeaders,
+            (Server::Offline, _) => {
+                self.backlog.push((key, number));
+                Verdict::Interrupted
+            }
+            (Server::DatabaseDown, _) => Verdict::Failed,
+            (Server::Silent, _) | (_, Fate::Hangs) => Verdict::Unanswered,
+            (_, Fate::Crashes) => {
+                self.servers.insert(*destination, Server::Offline);
+                self.restarts
+                    .insert(*destination, self.now + self.config.timeout * 3 / 2);
+                Verdict::Interrupted
+            }
+            (_, Fate::Poison) => Verdict::Failed,
+            (_, Fate::Permanent) => Verdict::Dead,
+            (_, Fate::Good | Fate::FailsFor(0)) => Verdict::Delivered,
+            (_, Fate::FailsFor(times)) => {
+                *fate = Fate::FailsFor(times - 1);
+                Verdict::Failed
+            }
+            (_, Fate::ResponseLost) => {
+                (*fate, is_handled) = (Fate::Good, true);
+                Verdict::Unanswered
+            }
+        };
+        if is_handled || verdict == Verdict::Delivered {
+            self.oracle.handle(number);
+        }
+        if verdict == Verdict::Interrupted {
+            took = self.config.timeout;
+        } else if verdict == Verdict::Unanswered || took > self.config.timeout {
+            (verdict, took) = (Verdict::Unanswered, self.config.timeout);
+        }
+        self.responses
+            .insert((self.now + took, key), (number, verdict));
+    }
+
+    pub(super) fn run(&mut self, duration: Duration) {
+        self.run_until(duration, |_| false);
+    }
+
+    /// Lets time pass until `is_done`, and returns whether that happened within the limit.
+    pub(super) fn run_until(&mut self, limit: Duration, is_done: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now + limit;
+        while self.engine.is_some() && !is_done(self) {
+            let timer = self.engine.as_ref().and_then(Engine::poll_timeout);
+            let response = self.responses.keys().next().map(|(at, _)| *at);
+            let next = timer
+                .map(|at| at - self.epoch)
+                .into_iter()
+                .chain(response)
+                .chain(self.restarts.values().copied())
+                .min();
+            let Some(next) = next.filter(|next| *next <= end) else {
+                self.now = end;
+                return false;
+            };
+            self.now = next.max(self.now);
+            self.respond();
+            self.turn();
+            let restarted = self.restarts.iter().find(|(_, at)| **at <= self.now);
+            if let Some((destination, _)) = restarted {
+                self.set_server(*destination, Server::Up);
+            }
+        }
+        self.engine.is_some()
+    }
+
+    fn respond(&mut self) {
+        while let Some(entry) = self
+            .responses
+            .first_entry()
+            .filter(|it| it.key().0 <= self.now)
+        {
+            let ((_, key), (number, verdict)) = entry.remove_entry();
+            self.oracle.finish(number, verdict);
+            self.backlog.retain(|(other, _)| *other != key);
+            self.delivered
+                .extend((verdict == Verdict::Delivered).then_some(number));
+            let error = (verdict != Verdict::Delivered).then(|| format!("{verdict:?}").into());
+            let outcome = Outcome {
+                key,
+                verdict,
+                error,
+            };
+            (self.engine.as_mut().unwrap()).handle_outcome(self.epoch + self.now, outcome);
+        }
+    }
+
+    /// Ends every fault, and checks that everything arrives and its space returns.
+    pub(super) fn finish(&mut self) {
+        (self.sends.iter_mut()).for_each(|(_, fate)| *fate = Fate::Good);
+        for destination in Vec::from_iter(self.servers.keys().copied()) {
+            self.set_server(destination, Server::Up);
+        }
+        let is_idle = |world: &Self| world.status().records == 0 && world.responses.is_empty();
+        // Dead letters take room for which sends may wait.
+        for _ in 0..=self.unsettled.len() + 1 {
+            let is_drained = self.run_until(Duration::from_secs(3600), is_idle);
+            assert!(is_drained, "19.3.2 records are stuck: {:?}", self.status());
+            let letters = self.dead_letters();
+            self.settle_dead(letters, true);
+        }
+        self.run(Duration::from_secs(5));
+        assert!(
+            self.unsettled.is_empty(),
+            "19.4.2 a send waits for ever: {:?}",
+            self.unsettled
+        );
+        let status = self.status();
+        let depth = [
+            status.records,
+            status.bytes,
+            status.dead_letters,
+            status.dead_letter_bytes,
+        ];
+        assert!(
+            depth == [0; 4],
+            "19.4.1 an empty spool has a depth: {status:?}"
+        );
+        let names = self.medium.state().names();
+        let stores = names
+            .iter()
+            .filter_map(|name| Some(name.strip_suffix(".calls")?.split_once('-')?.0));
+        let stores = Vec::from_iter(stores);
+        let is_freed =
+            stores.is_sorted_by(|a, b| a < b) && !names.iter().any(|it| it.ends_with(".dead"));
+        assert!(is_freed, "19.5.4 space does not return: {names:?}");
+        self.stop(Stop::PowerCut);
+        let left = self.oracle.audit(&self.medium);
+        assert!(
+            left.is_empty() || self.oracle.has_had_disk_fault,
+            "19.2.3 removals are not saved: {left:?}"
+        );
+        self.oracle.check_reports();
+    }
+}

@@ -1,0 +1,196 @@
+//! The folder: who may open it, what else may be at its path, and the stored format.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use nacp_spool::{OpenErrorKind, Snapshot, Spool, StorageError};
+
+use crate::site::{Site, depth, drain};
+
+fn names(folder: &Path) -> BTreeSet<String> {
+    let files = fs::read_dir(folder).unwrap();
+    files
+        .map(|file| file.unwrap().file_name().into_string().unwrap())
+        .collect()
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir(to).unwrap();
+    // Windows does not let a locked file be read.
+    for name in names(from).into_iter().filter(|name| name != "lock") {
+        fs::copy(from.join(&name), to.join(&name)).unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_open_is_refused_until_the_first_is_closed() {
+    let site = Site::new().await;
+    let first = site.open().await;
+    site.report(&first, [1]).await;
+    let error = site.builder().open().await.unwrap_err();
+    assert!(matches!(error.kind(), OpenErrorKind::Locked));
+    assert_eq!(error.path(), site.path);
+    assert_eq!(Snapshot::read(&site.path).unwrap().status().records, 1);
+    first.close().await.unwrap();
+    assert_eq!(site.open().await.status().records, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_a_foreign_folder_and_a_newer_format_are_refused_and_left_alone() {
+    let site = Site::new().await;
+    let refusal = async || site.builder().open().await.unwrap_err();
+    fs::write(&site.path, "text").unwrap();
+    assert!(matches!(refusal().await.kind(), OpenErrorKind::NotASpool));
+    assert_eq!(fs::read(&site.path).unwrap(), b"text");
+    fs::remove_file(&site.path).unwrap();
+
+    fs::create_dir(&site.path).unwrap();
+    fs::write(site.path.join("notes.txt"), "").unwrap();
+    assert!(matches!(refusal().await.kind(), OpenErrorKind::NotASpool));
+    fs::write(site.path.join("nacp-spool-2"), "").unwrap();
+    assert!(matches!(
+        refusal().await.kind(),
+        OpenErrorKind::NewerFormat(2)
+    ));
+    assert_eq!(
+        Vec::from_iter(names(&site.path)),
+        ["nacp-spool-2", "notes.txt"]
+    );
+
+    let orphan = Spool::open(&site.app, site.path.join("a/b"))
+        .await
+        .unwrap_err();
+    assert!(matches!(
+        orphan.kind(),
+        OpenErrorKind::Storage(StorageError::Io(_))
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stray_files_in_a_spool_are_ignored_and_kept() {
+    let site = Site::new().await;
+    fs::create_dir_all(site.path.join("lost+found")).unwrap();
+    site.report(&site.open().await, [1]).await;
+    let segment = names(&site.path).pop_first().unwrap();
+    fs::copy(
+        site.path.join(&segment),
+        site.path.join(format!("{segment}.bak")),
+    )
+    .unwrap();
+    let (spool, _server) = (site.open().await, site.serve().await);
+    drain(&spool).await;
+    spool.close().await.unwrap();
+    assert_eq!(site.table.readings(), [1]);
+    let expected = [
+        &format!("{segment}.bak"),
+        "lock",
+        "lost+found",
+        "nacp-spool-1",
+        "reserve",
+    ];
+    assert_eq!(Vec::from_iter(names(&site.path)), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn options_out_of_range_are_refused_before_anything_is_created() {
+    let site = Site::new().await;
+    for builder in [
+        site.builder().window(0),
+        site.builder().window(4097),
+        site.builder().max_records(0),
+        site.builder().max_bytes(0),
+        site.builder().timeout(Duration::ZERO),
+        site.builder().sync_every(Duration::MAX),
+    ] {
+        assert!(matches!(
+            builder.open().await.unwrap_err().kind(),
+            OpenErrorKind::InvalidOption(_)
+        ));
+    }
+    assert!(!site.path.exists());
+    let huge = site
+        .builder()
+        .timeout(Duration::MAX)
+        .max_bytes(u64::MAX)
+        .max_records(u64::MAX);
+    let (spool, _server) = (huge.open().await.unwrap(), site.serve().await);
+    site.report(&spool, 0..9).await;
+    drain(&spool).await;
+}
+
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
+async fn the_folder_and_its_files_are_private() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let site = Site::new().await;
+    let spool = site.open().await;
+    site.report(&spool, [1]).await;
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let modes = names(&site.path)
+        .into_iter()
+        .map(|name| mode(&site.path.join(name)));
+    assert_eq!(
+        (mode(&site.path), Vec::from_iter(modes)),
+        (0o700, vec![0o600; 4])
+    );
+}
+
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
+async fn no_send_is_confirmed_into_a_deleted_folder() {
+    let site = Site::new().await;
+    let spool = site.open().await;
+    site.report(&spool, [1]).await;
+    fs::remove_dir_all(&site.path).unwrap();
+    for _ in 0..3 {
+        let sent = spool.send(site.control.report(2)).await;
+        assert!(
+            matches!(
+                sent,
+                Err(nacp_spool::SendError::Storage(StorageError::Io(_)))
+            ),
+            "{sent:?}"
+        );
+    }
+    assert_eq!(site.reasons()[0], ("storage".to_owned(), 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn clones_of_one_image_do_not_repeat_ids() {
+    let (original, clone) = (Site::new().await, Site::new().await);
+    let spool = original.open().await;
+    let mut ids = original.report(&spool, 0..10).await;
+    copy(&original.path, &clone.path);
+    ids.extend(original.report(&spool, 10..20).await);
+    ids.extend(clone.report(&clone.open().await, 10..20).await);
+    assert_eq!(BTreeSet::from_iter(ids).len(), 30);
+}
+
+/// The files of a killed agent. One reading was evicted, three delivered, and 4 refused for good. 5 and 6 follow the saved end.
+#[tokio::test(start_paused = true)]
+async fn format_1_opens_whole() {
+    let site = Site::new().await;
+    copy(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-1"),
+        &site.path,
+    );
+    let spool = site.open().await;
+    assert_eq!(
+        (depth(&spool.status()), spool.status().evicted),
+        ((2, 1), 1)
+    );
+    let letter = spool.dead_letters().next().await.unwrap().unwrap();
+    assert_eq!(letter.error, "failed: no");
+    spool.retry([letter]).await.unwrap();
+    let _server = site.serve().await;
+    drain(&spool).await;
+    assert_eq!(site.table.readings(), [5, 6, 4]);
+    assert_eq!(site.table.headers()[1]["site"], "north");
+    assert_eq!(
+        site.table.ids()[0].to_string(),
+        "bebccf5a-4e22-40a6-b29c-d09b7e817616"
+    );
+    assert_eq!(site.warnings(), []);
+}
