@@ -87,6 +87,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nacp-transport-tcp",
         ],
     ),
+    ("nacp-fleet", &["nacp", "nacp-spool"]),
     ("nacp-guide", &["nacp", "nacp-spool"]),
     (
         "nacp-call-path",
@@ -103,6 +104,7 @@ const ARROWS: &[(&str, &[&str])] = &[
 /// Workspace members that hold only benchmarks, fuzz targets, examples and fixtures.
 const UNPUBLISHED: &[&str] = &[
     "nacp-call-path",
+    "nacp-fleet",
     "nacp-fuzz",
     "nacp-guide",
     "nacp-test-support",

@@ -1,0 +1,59 @@
+//! Reports each line of its input as a reading, and follows the server's configuration.
+
+use clap::Parser;
+use nacp::NApp;
+use nacp_fleet::{ControlClient, Reading};
+use nacp_spool::Spool;
+use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
+
+#[derive(Parser)]
+struct Args {
+    /// The agent reads its token from NAME.token, and keeps its readings in NAME.spool.
+    name: String,
+    /// The server's address.
+    address: String,
+    /// How long a link outlives its connection.
+    #[arg(long, default_value = "2m")]
+    grace: humantime::Duration,
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let args = Args::parse();
+    let token = format!("{}.token", args.name);
+    let app = NApp::builder(&args.name)
+        .auth_with(move || tokio::fs::read_to_string(token.clone())) // before each dial
+        .reconnect_grace(*args.grace)
+        .start()
+        .await?;
+    nacp_fleet::log(&app);
+    app.connect(format!("control@{}", args.address)).forever()?;
+    let control = ControlClient::new(&app, "control");
+    let spool = Spool::open(&app, format!("{}.spool", args.name)).await?;
+
+    tokio::select! {
+        result = follow(&control) => result?,
+        result = report(&control, &spool) => result?,
+    }
+    spool.close().await?;
+    app.terminate().await;
+    Ok(())
+}
+
+async fn follow(control: &ControlClient) -> anyhow::Result<()> {
+    let mut config = control.config();
+    loop {
+        println!("speed {}", config.recv().await?.speed);
+    }
+}
+
+/// Returns once the input has ended, and the server has every reading.
+async fn report(control: &ControlClient, spool: &Spool) -> anyhow::Result<()> {
+    let mut lines = BufReader::new(stdin()).lines();
+    while let Some(line) = lines.next_line().await? {
+        let litres = line.parse()?;
+        let id = spool.send(control.report(Reading { litres })).await?;
+        println!("confirmed {litres} {id}");
+    }
+    Ok(spool.wait_empty().await?)
+}

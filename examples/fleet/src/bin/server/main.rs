@@ -1,0 +1,118 @@
+//! Stores the agents' readings in `readings.redb`, and serves them `config.json`.
+
+mod table;
+
+use std::fs;
+use std::future::ready;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::Parser;
+use nacp::auth::{Admission, Applicant};
+use nacp::{AbilityContext, HandlerError, NApp};
+use nacp_fleet::{Config, Control, Reading, token};
+use nacp_spool::CallId;
+use tokio::sync::watch;
+
+use crate::table::Table;
+
+#[derive(Parser)]
+enum Args {
+    /// Serves the agents until SIGTERM.
+    Serve {
+        address: String,
+        /// How long a link outlives its connection.
+        #[arg(long, default_value = "2m")]
+        grace: humantime::Duration,
+    },
+    /// Prints a token for an agent.
+    Issue {
+        agent: String,
+        lifetime: humantime::Duration,
+    },
+}
+
+struct Server {
+    table: Table,
+    config: watch::Sender<Config>,
+}
+
+impl Control for Server {
+    async fn report(&self, ctx: AbilityContext, reading: Reading) -> Result<(), HandlerError> {
+        let id = CallId::of(ctx.headers()).ok_or("the call has no id: send it with a spool")?;
+        // The response deletes the agent's copy, so it must wait for the sync.
+        Ok(self.table.insert(id, ctx.caller(), reading).await?)
+    }
+
+    async fn config(&self) -> Result<watch::Receiver<Config>, HandlerError> {
+        Ok(self.config.subscribe())
+    }
+}
+
+#[tokio::main]
+async fn main() -> anyhow::Result<()> {
+    let args = Args::parse();
+    let secret = fs::read("secret").context("cannot read `secret`")?;
+    anyhow::ensure!(secret.len() >= 32, "`secret` must have at least 32 bytes");
+    match args {
+        Args::Serve { address, grace } => serve(&address, *grace, secret).await?,
+        Args::Issue { agent, lifetime } => println!("{}", token::issue(&secret, &agent, *lifetime)),
+    }
+    Ok(())
+}
+
+async fn serve(address: &str, grace: Duration, secret: Vec<u8>) -> anyhow::Result<()> {
+    #[cfg(unix)]
+    let mut stop = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut stop = tokio::signal::windows::ctrl_c()?;
+
+    let (table, writer) = Table::open("readings.redb")?;
+    let config = watch::Sender::new(read_config().await.context("cannot read `config.json`")?);
+    tokio::spawn(reload(config.clone()));
+    let app = NApp::builder("control")
+        .policy_with(move |applicant| ready(admit(&secret, &applicant)))
+        .handlers(Server { table, config }.into_handlers())
+        .reconnect_grace(grace)
+        .listen(address)
+        .start()
+        .await?;
+    nacp_fleet::log(&app);
+    println!("listening {}", app.listen_addresses()[0]);
+
+    tokio::select! {
+        _ = stop.recv() => app.drain(Duration::from_secs(30)).await,
+        // redb must be opened again after a failed write. The agents keep their readings meanwhile.
+        result = writer => result??,
+    }
+    Ok(())
+}
+
+fn admit(secret: &[u8], applicant: &Applicant) -> Admission {
+    let auth = applicant.auth.as_ref();
+    let presented = auth.and_then(|auth| auth.decode::<String>().ok());
+    match presented.and_then(|it| token::verify(secret, applicant.app.as_str(), &it)) {
+        Some(lifetime) => Admission::admit().expires_in(lifetime),
+        None => {
+            println!("refused {}", applicant.app);
+            Admission::refuse()
+        }
+    }
+}
+
+async fn read_config() -> anyhow::Result<Config> {
+    let text = tokio::fs::read("config.json").await?;
+    Ok(serde_json::from_slice(&text)?)
+}
+
+/// Publishes each change of the file, which is also where a restarted server finds the value.
+async fn reload(config: watch::Sender<Config>) {
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        match read_config().await {
+            Ok(new) if new != *config.borrow() => _ = config.send_replace(new),
+            Ok(_) => {}
+            Err(error) => tracing::warn!("cannot reload `config.json`: {error}"),
+        }
+    }
+}
