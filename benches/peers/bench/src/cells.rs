@@ -40,6 +40,18 @@ pub enum Workload {
     V1,
     /// The same with all watchers on one connection.
     V2,
+    /// Durable records from one sender, with a sync for each.
+    D1,
+    /// Durable records from 64 senders.
+    D2,
+    /// Draining 1,000,000 records on loopback.
+    D3,
+    /// Draining at a round trip of 100 ms.
+    D4,
+    /// Bytes written to the device for each record that is sent and removed.
+    D5,
+    /// A spool with 10,000,000 records waiting, and one with 1,000.
+    D6,
     /// Durable jobs, one at a time.
     J1,
     /// Durable jobs from 64 concurrent callers.
@@ -63,13 +75,18 @@ impl Workload {
         matches!(self, Workload::V1 | Workload::V2)
     }
 
+    pub fn needs_spool(self) -> bool {
+        (Workload::D1..=Workload::D6).contains(&self)
+    }
+
     pub fn runs_jobs(self) -> bool {
         self >= Workload::J1
     }
 
     /// The longest that one cell may run.
     pub fn limit(self) -> Duration {
-        Duration::from_secs(if self >= Workload::J5 { 900 } else { 120 })
+        let is_long = self.needs_spool() || self >= Workload::J5;
+        Duration::from_secs(if is_long { 900 } else { 120 })
     }
 
     pub fn name(self) -> &'static str {
@@ -91,6 +108,12 @@ impl Workload {
             Workload::S5 => "s5",
             Workload::V1 => "v1",
             Workload::V2 => "v2",
+            Workload::D1 => "d1",
+            Workload::D2 => "d2",
+            Workload::D3 => "d3",
+            Workload::D4 => "d4",
+            Workload::D5 => "d5",
+            Workload::D6 => "d6",
             Workload::J1 => "j1",
             Workload::J2 => "j2",
             Workload::J3 => "j3",
@@ -151,6 +174,12 @@ pub enum PeerId {
     NacpSignalAll,
     /// nacp's typed streams
     NacpStream,
+    /// nacp-spool
+    NacpSpool,
+    /// A table in SQLite, with WAL and `synchronous=FULL`
+    Sqlite,
+    /// Appends with `fdatasync`: the floor of a spool
+    Append,
     /// BullMQ on Redis with `appendfsync always`
     Bullmq,
     /// BullMQ on PostgreSQL
@@ -168,6 +197,13 @@ impl PeerId {
         self >= PeerId::Bullmq
     }
 
+    /// Whether it belongs among the peers of this kind of workload: messages, spools or jobs.
+    pub fn suits(self, workload: Workload) -> bool {
+        let spools = (PeerId::NacpSpool..=PeerId::Append).contains(&self);
+        self.runs_jobs() == workload.runs_jobs()
+            && (spools == workload.needs_spool() || self == PeerId::Mqtt)
+    }
+
     /// Whether it is built only with the feature `full`.
     fn needs_full_build(self) -> bool {
         (PeerId::Tarpc..=PeerId::NatsJetstream).contains(&self) || self.runs_jobs()
@@ -178,6 +214,10 @@ impl PeerId {
         match self {
             PeerId::Nacp if workload.needs_watches() => Some(PeerId::Mqtt),
             PeerId::Nacp => Some(PeerId::Tarpc),
+            PeerId::NacpSpool if matches!(workload, Workload::D3 | Workload::D4) => {
+                Some(PeerId::Mqtt)
+            }
+            PeerId::NacpSpool => Some(PeerId::Sqlite),
             PeerId::NacpStream => Some(PeerId::GrpcStream),
             PeerId::NacpRaw => Some(PeerId::TarpcReady),
             PeerId::NacpRelay => Some(PeerId::Nats),
@@ -231,9 +271,13 @@ impl PeerId {
             _ if self.needs_full_build() && !cfg!(feature = "full") => {
                 Some("it is not in a minimal build")
             }
-            _ if self.runs_jobs() != workload.runs_jobs() => {
-                Some("job and message workloads have separate peers")
+            _ if !self.suits(workload) => {
+                Some("message, spool and job workloads have separate peers")
             }
+            (NacpSpool, _) | (Mqtt, Workload::D3 | Workload::D4) => None,
+            (_, Workload::D6) => Some("it compares the spool with itself"),
+            (Sqlite | Append, Workload::D3 | Workload::D4) => Some("it delivers nothing"),
+            (Mqtt, _) if workload.needs_spool() => Some("its client stores nothing on disk"),
             (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
                 Some("it measures the hub")
             }

@@ -1,4 +1,4 @@
-//! The figures of a run, their tables, and the limits on counts.
+//! The figures of a run, their tables, and the limits on some of them.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,9 @@ use serde::Serialize;
 
 use crate::cells::{PeerId, Workload};
 
-/// Unlike rates, counts hardly depend on the machine, so a release must keep them.
-const LIMITS: [(PeerId, &str, f64); 11] = [
+/// Unlike rates, counts hardly depend on the machine, so a release must keep them. The time to open a spool does
+/// depend on it, but its limit is far above the usual figure.
+const LIMITS: [(PeerId, &str, f64); 15] = [
     (PeerId::NacpStream, "s2_round_trips", 3.0),
     (PeerId::NacpStream, "s3_client_mib", 64.0),
     (PeerId::NacpStream, "s3_server_mib", 64.0),
@@ -17,6 +18,10 @@ const LIMITS: [(PeerId, &str, f64); 11] = [
     (PeerId::Nacp, "v2_server_kib", 5.0),
     (PeerId::Nacp, "w9_writes", 2.1),
     (PeerId::Nacp, "w10_writes", 2.1),
+    (PeerId::NacpSpool, "d6_mib", 16.0),
+    (PeerId::NacpSpool, "d6_warm_open_s", 2.0),
+    (PeerId::NacpSpool, "d6_cold_open_s", 2.0),
+    (PeerId::NacpSpool, "d6_growth", 1.2),
     (PeerId::NacpHub, "j4_syncs", 1.1),
     (PeerId::NacpHubPostgres, "j4_syncs", 1.1),
 ];
@@ -67,6 +72,23 @@ const COLUMNS: &[Column] = &[
     column("v2_single_us", Workload::V2, "V2 server µs/value"),
     column("v2_server_kib", Workload::V2, "V2 server KiB"),
     column("v2_client_kib", Workload::V2, "V2 client KiB"),
+    column("d1_records_s", Workload::D1, "D1 records/s"),
+    column("d2_records_s", Workload::D2, "D2 records/s"),
+    column("d3_records_s", Workload::D3, "D3 records/s"),
+    column("d3_subscribed_s", Workload::D3, "D3 to a subscriber"),
+    column("d4_windows", Workload::D4, "D4 windows/round trip"),
+    column("d5_single_bytes", Workload::D5, "D5 B/record"),
+    column("d5_paced_bytes", Workload::D5, "D5 paced"),
+    column("d5_batch_bytes", Workload::D5, "D5 in batches"),
+    column("d6_shallow_mib", Workload::D6, "D6 MiB, 1k"),
+    column("d6_mib", Workload::D6, "D6 MiB, 10M"),
+    column("d6_warm_open_s", Workload::D6, "D6 open s, warm"),
+    column("d6_cold_open_s", Workload::D6, "D6 open s, cold"),
+    column("d6_shallow_send_us", Workload::D6, "D6 send µs, 1k"),
+    column("d6_send_us", Workload::D6, "D6 send µs, 10M"),
+    column("d6_shallow_drain_us", Workload::D6, "D6 drain µs, 1k"),
+    column("d6_drain_us", Workload::D6, "D6 drain µs, 10M"),
+    column("d6_growth", Workload::D6, "D6 CPU growth"),
     column("j1_jobs_s", Workload::J1, "J1 jobs/s"),
     column("j1_syncs", Workload::J1, "J1 syncs/job"),
     column("j2_jobs_s", Workload::J2, "J2 jobs/s"),
@@ -175,14 +197,17 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
     });
     out += "\nAs multiples of the counterpart (see README.md) in the same round.\n\n";
     out += &table(plan, |peer, column| {
-        let ours = &report.figure(peer, column.metric)?.runs;
-        let base = &report
-            .figure(peer.counterpart(column.workload)?, column.metric)?
-            .runs;
-        let both = ours.iter().zip(base);
-        let ratios = both.filter_map(|(ours, base)| Some((*ours)? / (*base)?));
-        Some(spread(ratios)?.map(|ratio| format!("{ratio:.2}")))
+        report.ratio(peer, peer.counterpart(column.workload)?, column.metric)
     });
+    let mut with_floor = plan.1.to_vec();
+    with_floor.retain(|&workload| PeerId::Append.skip(workload).is_none());
+    if plan.0.contains(&PeerId::Append) && !with_floor.is_empty() {
+        out += "\nAs multiples of `append` in the same round.\n\n";
+        let peers = [PeerId::NacpSpool, PeerId::Sqlite];
+        out += &table((&peers, &with_floor), |peer, column| {
+            report.ratio(peer, PeerId::Append, column.metric)
+        });
+    }
     for lossy in report
         .figures
         .iter()
@@ -207,8 +232,8 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
 }
 
 impl Report {
-    /// Describes each count whose median exceeds its limit, or is missing.
-    pub fn excesses(&self) -> Vec<String> {
+    /// Describes each figure of a planned cell whose median exceeds its limit, or is missing.
+    pub fn excesses(&self, is_planned: impl Fn(PeerId, Workload) -> bool) -> Vec<String> {
         let excess = |&(peer, metric, limit): &(PeerId, &str, f64)| {
             let median = self.figure(peer, metric).map(|figure| figure.median);
             let shown = median.map_or("not measured".into(), |median| format!("{median:.3}"));
@@ -218,7 +243,19 @@ impl Report {
             );
             median.is_none_or(|median| median > limit).then_some(text)
         };
-        LIMITS.iter().filter_map(excess).collect()
+        let applies = |&&(peer, metric, _): &&(PeerId, &str, f64)| {
+            let column = COLUMNS.iter().find(|column| column.metric == metric);
+            column.is_none_or(|column| is_planned(peer, column.workload))
+        };
+        LIMITS.iter().filter(applies).filter_map(excess).collect()
+    }
+
+    /// Returns the median and range of the ratios between two peers within each round.
+    fn ratio(&self, peer: PeerId, base: PeerId, metric: &str) -> Option<[String; 3]> {
+        let (ours, base) = (self.figure(peer, metric)?, self.figure(base, metric)?);
+        let both = ours.runs.iter().zip(&base.runs);
+        let ratios = both.filter_map(|(ours, base)| Some((*ours)? / (*base)?));
+        Some(spread(ratios)?.map(|ratio| format!("{ratio:.2}")))
     }
 
     fn figure(&self, peer: PeerId, metric: &str) -> Option<&Figure> {

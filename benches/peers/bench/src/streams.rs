@@ -1,24 +1,17 @@
 //! The workloads that only streams have.
 
-use std::{
-    net::SocketAddr,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::future::BoxFuture;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::tcp::{OwnedReadHalf, OwnedWriteHalf},
-    sync::mpsc,
-    time::{sleep, sleep_until},
-};
+use tokio::time::sleep;
 
 use crate::{
     cells::Workload,
     measure::{peak_rss_kib, quantile, rss_kib},
-    peers::{Kind, Peer, dial, listen, payload},
+    peers::{Kind, Peer, payload},
+    proxy::delayed,
     tally::TALLY,
     workload::{Sample, Setup, per_second},
 };
@@ -54,7 +47,7 @@ type Metrics = Vec<(&'static str, f64)>;
 
 pub async fn run<P: StreamPeer>(workload: Workload, setup: Setup) -> Result<Sample> {
     let addr = match workload {
-        Workload::S2 => delayed(setup.server.addr).await?,
+        Workload::S2 => delayed(setup.server.addr, ROUND_TRIP).await?,
         _ => setup.server.addr,
     };
     let mut client = P::connect(addr).await?;
@@ -142,35 +135,4 @@ async fn calls_beside(setup: &Setup, client: impl StreamPeer) -> Result<Metrics>
         ("s5_p99_us", quantile(&latencies, 0.99) as f64),
         ("s5_mb_s", uploading.await??),
     ])
-}
-
-/// Returns the address of a proxy that adds `ROUND_TRIP`, and limits nothing.
-async fn delayed(server: SocketAddr) -> Result<SocketAddr> {
-    listen(move |near| async move {
-        let (near, far) = (near.into_split(), dial(server).await?.into_split());
-        // It ends with an error when the server is killed.
-        let _ = tokio::try_join!(delay(near.0, far.1), delay(far.0, near.1));
-        Ok(())
-    })
-    .await
-}
-
-async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> Result<()> {
-    let (queue, mut queued) = mpsc::unbounded_channel();
-    let reading = async move {
-        let mut buffer = BytesMut::with_capacity(CHUNK);
-        while from.read_buf(&mut buffer).await? > 0 {
-            queue.send((Instant::now() + ROUND_TRIP / 2, buffer.split()))?;
-            buffer.reserve(CHUNK / 4);
-        }
-        Ok(())
-    };
-    let writing = async {
-        while let Some((due, bytes)) = queued.recv().await {
-            sleep_until(due.into()).await;
-            to.write_all(&bytes).await?;
-        }
-        Ok(())
-    };
-    tokio::try_join!(reading, writing).map(drop)
 }
