@@ -112,7 +112,7 @@ impl Builder {
     }
 
     /// Also makes a dead letter of a call whose error the function accepts, as it does for a [permanent](RequestError::is_permanent)
-    /// one. The function is not asked while the destination is unreachable. If it panics, the call is retried.
+    /// one. It is not asked about a call that never left, or whose named app is offline. If it panics, the call is retried.
     ///
     /// To match a method's own error, convert it with [`CallError::from`](nacp::CallError).
     pub fn dead_letter_if(

@@ -27,8 +27,8 @@ pub(crate) struct Config {
     pub(crate) sync_interval: Option<Duration>,
     /// The size at which a segment is full, unless `max_bytes` is small.
     pub(crate) segment_bytes: u32,
-    /// The space that is held back, so that records can be moved on a full disk.
-    pub(crate) reserve_bytes: u32,
+    /// The space that is held back for the slots of a new segment and for dead letters, so that a full disk can drain.
+    pub(crate) min_reserve: u64,
     /// How many failed records of a destination have a timer of their own, unless the window is larger.
     pub(crate) timed_retries: usize,
 }
@@ -64,7 +64,7 @@ impl Default for Config {
             timeout: Duration::from_secs(60),
             sync_interval: None,
             segment_bytes: 4 << 20,
-            reserve_bytes: 256 << 10,
+            min_reserve: 32 << 10,
             timed_retries: 1024,
         }
     }

@@ -27,12 +27,12 @@ pub struct DeadLetter {
     pub argument: Payload,
     /// The first 1,024 bytes of the error that it failed with.
     pub error: String,
-    pub(crate) store: u32,
+    pub(crate) store: u64,
     pub(crate) place: Place,
 }
 
 impl DeadLetter {
-    fn new(store: u32, Entry { place, record, .. }: Entry) -> Self {
+    fn new(store: u64, Entry { place, record, .. }: Entry) -> Self {
         Self {
             id: record.id,
             destination: Destination::of(&record.call),
@@ -51,7 +51,7 @@ pub(crate) type Page = Vec<Result<DeadLetter, StorageError>>;
 /// What remains of a listing. It ends where each store ended at its start, so that a letter which is retried and fails again does not
 /// make it endless.
 #[derive(Debug, Clone)]
-pub(crate) struct Listing(VecDeque<(u32, Span)>);
+pub(crate) struct Listing(VecDeque<(u64, Span)>);
 
 impl Listing {
     pub(crate) fn new<'a>(stores: impl Iterator<Item = &'a Store>) -> Self {
@@ -59,7 +59,7 @@ impl Listing {
     }
 
     /// Returns the number of the store that the next page is from.
-    pub(crate) fn store(&self) -> Option<u32> {
+    pub(crate) fn store(&self) -> Option<u64> {
         self.0.front().map(|(store, _)| *store)
     }
 

@@ -92,8 +92,10 @@ impl Driver {
             let is_closing = self.inbox.take(&mut self.inputs);
             let (inputs, now) = (std::mem::take(&mut self.inputs), now());
             let turn = spawn_blocking(move || core.turn(now, inputs, is_closing));
-            let Ok((next, output)) = self.beside_calls(turn).await else {
-                return tracing::debug!("the spool stops with its runtime");
+            let (next, output) = match self.beside_calls(turn).await {
+                Ok(ended) => ended,
+                Err(error) if error.is_cancelled() => return,
+                Err(error) => return tracing::error!(%error, "the spool has stopped"),
             };
             let (deadline, confirmed) = (output.deadline, self.apply(output));
             let Some(next) = next else { return };

@@ -21,7 +21,7 @@ pub(crate) enum Effect<T> {
     /// Make this call. Those of one lane start in the order of their effects.
     Call(Attempt),
     /// Cancel the calls of this lane, and report each as interrupted.
-    Recall(u32),
+    Recall(u64),
     Notify(Option<Destination>, Notice),
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct Attempt {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AttemptKey {
-    pub(crate) lane: u32,
+    pub(crate) lane: u64,
     pub(crate) place: Place,
 }
 

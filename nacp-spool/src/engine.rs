@@ -26,12 +26,14 @@ const KEPT_OPEN: usize = 8;
 pub(crate) struct Engine<T> {
     cx: Context<T>,
     /// By the number of their store.
-    lanes: BTreeMap<u32, Lane<T>>,
-    /// The lane that takes each destination's sends. A power cut can bring back an earlier one, which then only drains.
-    routes: BTreeMap<Destination, u32>,
+    lanes: BTreeMap<u64, Lane<T>>,
+
+    routes: BTreeMap<Destination, u64>,
     next_save: Option<Instant>,
     next_sync: Option<Instant>,
+    /// Whether the last send has found the disk full.
     is_disk_full: bool,
+    has_new_sends: bool,
     is_delivering: bool,
 }
 
@@ -58,17 +60,28 @@ impl<T: Ticket> Engine<T> {
             next_save: Some(now),
             next_sync: None,
             is_disk_full: false,
+            has_new_sends: false,
             is_delivering: true,
         };
         for (destination, store) in stores {
-            this.recover(destination, store);
+            this.recover(destination, store)?;
         }
         Ok(this)
     }
 
-    fn recover(&mut self, destination: Option<Destination>, mut store: Store) {
+    fn recover(
+        &mut self,
+        destination: Option<Destination>,
+        mut store: Store,
+    ) -> Result<(), StorageError> {
         let cx = &mut self.cx;
-        let torn = store.repair(&mut cx.volume);
+        let (torn, unreadable) = store.repair(&mut cx.volume);
+        match unreadable {
+            // Later records would pass those that it may hide.
+            Some(error) if cx.config.is_ordered => return Err(error),
+            Some(error) => cx.notify(None, Notice::Storage(error)),
+            None => {}
+        }
         cx.notify(destination.as_ref(), Notice::Torn(torn));
         cx.notify(destination.as_ref(), Notice::Damaged(store.take_damaged()));
         match destination {
@@ -78,9 +91,10 @@ impl<T: Ticket> Engine<T> {
                 drop(cx.check(deleted));
             }
         }
+        Ok(())
     }
 
-    fn add_lane(&mut self, destination: Destination, store: Store) -> u32 {
+    fn add_lane(&mut self, destination: Destination, store: Store) -> u64 {
         let number = store.number();
         self.routes.insert(destination.clone(), number);
         let lane = Lane::new(destination, store, &self.cx.config);
@@ -97,6 +111,7 @@ impl<T: Ticket> Engine<T> {
     /// Takes an encoded record. Its ticket is settled exactly once, unless it is cancelled.
     pub(crate) fn handle_send(&mut self, now: Instant, to: Destination, body: Vec<u8>, ticket: T) {
         self.schedule_save(now);
+        self.has_new_sends = true;
         match self.lane_for(to, stored_len(&body)) {
             Ok(lane) => lane.handle_send(body, ticket),
             Err(error) => (self.cx.effects).push_back(Effect::Settle(ticket, Err(error))),
@@ -151,9 +166,15 @@ impl<T: Ticket> Engine<T> {
     pub(crate) fn advance(&mut self, now: Instant) {
         self.cx.now = now;
         (self.lanes.values_mut()).for_each(|lane| lane.bury(&mut self.cx));
-        if self.is_disk_full || self.next_save.is_some_and(|at| at <= now) {
+        if self.next_save.is_some_and(|at| at <= now) {
             drop(self.save());
+        } else if self.is_disk_full && self.has_new_sends {
+            // Delivered records may hold the space that these need. What fails here is reported by the next save.
+            for lane in self.lanes.values_mut() {
+                drop(lane.save(&mut self.cx, Space::Full));
+            }
         }
+        self.has_new_sends = false;
         // A read that finds damage makes room for sends that wait.
         loop {
             self.admit();
@@ -204,7 +225,7 @@ impl<T: Ticket> Engine<T> {
         };
         let (cx, mut result, mut has_compacted) = (&mut self.cx, Ok(()), false);
         for lane in self.lanes.values_mut() {
-            match lane.save(cx, space) {
+            match lane.save(cx, space).and_then(|()| lane.compact(cx, space)) {
                 Ok(has_more) => has_compacted |= has_more,
                 Err(error) => result = Err(error),
             }
@@ -220,8 +241,7 @@ impl<T: Ticket> Engine<T> {
     pub(crate) fn close(&mut self) -> Result<(), StorageError> {
         let (cx, mut result) = (&mut self.cx, Ok(()));
         for lane in self.lanes.values_mut() {
-            lane.refuse_waiting(cx);
-            result = lane.store_mut().close(&mut cx.volume).and(result);
+            result = lane.close(cx).and(result);
         }
         let result = cx.volume.save_losses().and(result);
         cx.check(result)

@@ -74,8 +74,8 @@ impl<T: Ticket> Lane<T> {
     pub(crate) fn new(destination: Destination, store: Store, config: &Config) -> Self {
         Self {
             destination,
+            schedule: Schedule::new(config, &store.calls),
             store,
-            schedule: Schedule::new(config),
             admission: Admission::new(),
             condemned: Vec::new(),
             last_error: None,
@@ -163,8 +163,10 @@ impl<T: Ticket> Lane<T> {
         self.admission.run(cx, &self.destination, &mut self.store)
     }
 
-    pub(crate) fn refuse_waiting(&mut self, cx: &mut Context<T>) {
+    pub(crate) fn close(&mut self, cx: &mut Context<T>) -> Result<(), StorageError> {
         self.admission.close(cx);
+        self.report_damage(cx);
+        self.store.close(&mut cx.volume)
     }
 
     /// Fills the window.
@@ -173,6 +175,10 @@ impl<T: Ticket> Lane<T> {
             let started = self.try_start_calls(cx);
             self.next_read = cx.check(started).is_err().then(|| cx.now + READ_DELAY);
         }
+        self.report_damage(cx);
+    }
+
+    fn report_damage(&mut self, cx: &mut Context<T>) {
         let damaged = self.store.take_damaged();
         cx.notify(Some(&self.destination), Notice::Damaged(damaged));
     }
@@ -210,19 +216,26 @@ impl<T: Ticket> Lane<T> {
         Effect::Call(Attempt { key, id, call })
     }
 
-    /// Saves the removals, and frees a segment that only a few failing records hold. Returns whether there may be more to free.
-    pub(crate) fn save(&mut self, cx: &mut Context<T>, space: Space) -> Result<bool, StorageError> {
-        let keeps_open = space == Space::Plenty;
-        self.store.save(&mut cx.volume, keeps_open)?;
+    pub(crate) fn save(&mut self, cx: &mut Context<T>, space: Space) -> Result<(), StorageError> {
+        self.report_damage(cx);
+        self.store.save(&mut cx.volume, space == Space::Plenty)
+    }
+
+    /// Frees the segment that the fewest failing records hold. Returns whether there may be more to free.
+    ///
+    /// A crash repeats what is being moved, so the removals must be saved, and their limit applies.
+    pub(crate) fn compact(
+        &mut self,
+        cx: &mut Context<T>,
+        space: Space,
+    ) -> Result<bool, StorageError> {
         let sparse = (self.store.calls.sparse_segments(space == Space::Full))
-            .find(|segment| self.schedule.has_only_chronic(segment));
-        let Some(segment) = sparse else {
+            .filter(|(segment, _)| self.schedule.has_only_chronic(segment));
+        let Some((segment, _)) = sparse.min_by_key(|(_, bytes)| *bytes) else {
             return Ok(false);
         };
-        // A crash before the next save repeats what is moved, so the limit on unsaved removals applies.
         let moved = (self.store).compact(&mut cx.volume, segment, cx.config.unsaved_removals());
-        let saved = self.store.save(&mut cx.volume, keeps_open);
-        moved.and(saved).map(|()| true)
+        moved.and(self.save(cx, space)).map(|()| true)
     }
 
     /// Retries or deletes those of the letters that are still here, and makes that durable. Returns their number.

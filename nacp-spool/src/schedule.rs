@@ -53,8 +53,8 @@ enum Source {
     Fresh,
     /// The failed records that have no timer.
     Sweep,
-    /// The newest record. Only a probe takes it, to find out whether the older ones are at fault.
-    Newest,
+    /// A later untried record. Only a probe takes one, to find out whether the older ones are at fault.
+    Ahead,
 }
 
 /// What to read next.
@@ -74,6 +74,8 @@ struct Flight {
     due: Instant,
     /// Whether it may have reached the destination, as far as is known here.
     is_exposed: bool,
+    /// Whether it is a suspect that was picked for a time when the destination returns.
+    is_trial: bool,
     started: Instant,
     timeout: Duration,
     /// The calls in flight at its start, including itself.
@@ -90,6 +92,8 @@ impl Flight {
 pub(crate) struct Schedule {
     /// Each live record before this place is in flight, has a timer, or is left to the sweep.
     fresh: Place,
+    /// The end of the queue at the open. What an earlier process has moved gets a fresh attempt, since this one may be brief.
+    inherited: Place,
     flights: BTreeMap<Place, Flight>,
     flight_bytes: u64,
     suspects: usize,
@@ -98,15 +102,18 @@ pub(crate) struct Schedule {
     is_ordered: bool,
     /// Whether the calls in flight have been recalled, and some have yet to return.
     is_recalling: bool,
+    /// Whether the last call to start was a suspect.
+    was_suspect: bool,
     retries: Retries,
     health: Health,
 }
 
 impl Schedule {
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &Config, queue: &Queue) -> Self {
         let max_window = config.calls_in_flight();
         Self {
             fresh: Place::FIRST,
+            inherited: queue.span().end,
             flights: BTreeMap::new(),
             flight_bytes: 0,
             suspects: 0,
@@ -114,6 +121,7 @@ impl Schedule {
             max_window,
             is_ordered: config.is_ordered,
             is_recalling: false,
+            was_suspect: false,
             retries: Retries::new(config),
             health: Health::default(),
         }
@@ -145,19 +153,27 @@ impl Schedule {
         self.retries.begin_sweep(now, self.fresh);
         let probes = self.health.probes(now).map(|source| (source, true));
         let others = self.health.open_sources().iter().map(|it| (*it, false));
-        probes.chain(others).find_map(|(source, is_probe)| {
-            let (span, records) = self.available(now, source, queue)?;
-            let limit = Load {
-                records: if is_probe { 1 } else { records as u64 },
-                bytes: WINDOW_BYTES.saturating_sub(self.flight_bytes).max(1),
-            };
-            Some(Pick {
-                span,
-                limit,
-                source,
-                is_probe,
+        // One slot cannot be halved, so suspects get every other turn.
+        let yields = self.window == 1 && self.was_suspect;
+        let first = others
+            .clone()
+            .filter(|(source, _)| yields && *source == Source::Fresh);
+        first
+            .chain(probes)
+            .chain(others)
+            .find_map(|(source, is_probe)| {
+                let (span, records) = self.available(now, source, queue)?;
+                let limit = Load {
+                    records: if is_probe { 1 } else { records as u64 },
+                    bytes: WINDOW_BYTES.saturating_sub(self.flight_bytes).max(1),
+                };
+                Some(Pick {
+                    span,
+                    limit,
+                    source,
+                    is_probe,
+                })
             })
-        })
     }
 
     fn available(&self, now: Instant, source: Source, queue: &Queue) -> Option<(Span, usize)> {
@@ -179,10 +195,13 @@ impl Schedule {
                 let span = self.retries.sweep().filter(|_| suspect_room > 0)?;
                 Some((span, room.min(suspect_room)))
             }
-            Source::Newest => {
-                let place = queue.newest().filter(|_| !self.is_ordered)?;
-                let is_untried = place >= self.fresh && !self.flights.contains_key(&place);
-                is_untried.then(|| (place.alone(), 1))
+            Source::Ahead if self.is_ordered => None,
+            // The newest finds the end of a run of failing records, and a random one the good records between two runs.
+            Source::Ahead => {
+                let draw = self.health.looks_ahead();
+                let random = (draw % 2 == 1).then(|| Random::new(draw).next());
+                let sample = random.and_then(|draw| queue.sample(self.fresh, draw));
+                Some((sample.or_else(|| queue.newest(self.fresh))?.alone(), 1))
             }
         }
     }
@@ -196,7 +215,7 @@ impl Schedule {
         timeout: Duration,
         random: &mut Random,
     ) -> bool {
-        let is_chronic = entry.record.was_moved && !self.is_ordered;
+        let is_chronic = entry.record.was_moved && entry.place >= self.inherited;
         let (failures, due) = match (pick.source, self.retries.timer(entry.place)) {
             _ if self.flights.contains_key(&entry.place) => return false,
             (Source::Returned | Source::Suspect, Some(timer)) => timer,
@@ -213,12 +232,14 @@ impl Schedule {
             failures,
             due,
             is_exposed: !self.health.is_away(),
+            is_trial: pick.source == Source::Suspect && self.health.is_unreachable(),
             started: now,
             timeout,
             concurrent: self.flights.len() + 1,
         };
         self.flight_bytes += u64::from(flight.len);
-        self.suspects += usize::from(flight.is_suspect());
+        self.was_suspect = flight.is_suspect();
+        self.suspects += usize::from(self.was_suspect);
         self.flights.insert(entry.place, flight);
         if pick.is_probe {
             (self.health).start_probe(now, entry.place, pick.source, random);
@@ -233,7 +254,7 @@ impl Schedule {
             Source::Fresh => self.fresh = next,
             Source::Sweep => self.retries.advance_sweep(now, next),
             // Also if it could not be read, it must not be picked again at once.
-            Source::Newest => self.health.skip_newest(),
+            Source::Ahead => self.health.look_ahead(),
         }
     }
 
@@ -256,11 +277,15 @@ impl Schedule {
             // A probe has taken it ahead of its turn, which is still to come.
             _ if place >= self.fresh => {}
             Verdict::Failed | Verdict::Unanswered => self.retries.back_off(now, place, failures),
-            // It may have crashed the server. If that happens twice, the others go first.
-            Verdict::Interrupted if flight.is_exposed && failures > 0 => {
+            // It was sent alone, and has been interrupted before. So it may be what crashes the server.
+            Verdict::Interrupted if flight.is_exposed && flight.is_trial => {
                 self.retries.back_off(now, place, failures);
             }
-            Verdict::Interrupted if flight.is_exposed => self.retries.set(now, place, 1, now),
+            // Another call may be the cause. With a timer, this one gets a trial of its own.
+            Verdict::Interrupted if flight.is_exposed => {
+                self.retries
+                    .set(now, place, (failures + 1).min(retries::CHRONIC), now);
+            }
             Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders => {
                 self.retries.set(now, place, failures, flight.due);
             }

@@ -22,7 +22,7 @@ const SITUATIONS: [&str; 14] = [
     "a deleted letter",
     "a full disk",
     "a loss within the interval",
-    "a probe of the newest record",
+    "a probe ahead",
     "a refusal",
     "a repeat",
     "a retried letter",

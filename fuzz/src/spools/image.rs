@@ -19,7 +19,7 @@ const OTHER_NAMES: [&str; 8] = [
     "nacp-spool-4294967296",
     "lock",
     "reserve",
-    "ffffffff-ffffffffffffffff.dead",
+    "ffffffffffffffff-ffffffffffffffff-ffffffff.dead",
     "1-1.calls",
 ];
 
@@ -99,7 +99,7 @@ impl Image {
         let (store, number) = ((choice >> 1) & 3, (choice >> 3) & 3);
         let salt = u32::from(choice & 31).wrapping_mul(0x9e37_79b9);
         let extension = ["calls", "dead"][usize::from(choice & 1)];
-        let name = format!("{store:08x}-{number:08x}{salt:08x}.{extension}");
+        let name = format!("{store:08x}-{number:08x}-{salt:08x}.{extension}");
         self.segments.entry(name).or_insert_with(|| File::new(salt))
     }
 

@@ -15,9 +15,13 @@ pub(crate) const LOCK: &str = "lock";
 /// A busy destination uses two files at a time.
 const OPEN_FILES: usize = 16;
 
+/// Tells a folder from what is at its path after a rename or an unmount.
+type Identity = Option<(u64, u64)>;
+
 pub(crate) struct Folder {
     /// Absolute, because the working directory may change.
     path: PathBuf,
+    identity: Identity,
     /// The most recently used file is last.
     files: Vec<(String, File)>,
     /// Without it, the folder is only read.
@@ -32,6 +36,7 @@ impl Folder {
         }
         Ok(Self {
             path: fs::canonicalize(path).map_err(StorageError::of)?,
+            identity: identity(path).map_err(StorageError::of)?,
             files: Vec::new(),
             lock: None,
         })
@@ -65,6 +70,17 @@ impl Folder {
         }
     }
 
+    /// Fails if the folder is not at its path. Its files may still exist, so that must not be reported as their absence.
+    fn path_of(&self, name: &str) -> io::Result<PathBuf> {
+        match identity(&self.path) {
+            Ok(found) if found == self.identity => Ok(self.path.join(name)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            Ok(_) | Err(_) => Err(io::Error::other(
+                "the spool's folder has been deleted, moved or unmounted",
+            )),
+        }
+    }
+
     fn file(&mut self, name: &str) -> io::Result<&File> {
         let entry = match self.take(name) {
             Some(entry) => entry,
@@ -77,7 +93,7 @@ impl Folder {
     }
 
     fn open_file(&self, name: &str) -> io::Result<File> {
-        let path = self.path.join(name);
+        let path = self.path_of(name)?;
         match self.lock {
             Some(_) => writable().open(path),
             None => File::open(path),
@@ -122,7 +138,7 @@ impl Disk for Folder {
 
     fn create(&mut self, name: &str) -> io::Result<()> {
         self.take(name);
-        let path = self.path.join(name);
+        let path = self.path_of(name)?;
         writable().create(true).truncate(true).open(path).map(drop)
     }
 
@@ -130,7 +146,7 @@ impl Disk for Folder {
         match self.file(name) {
             Ok(file) => Self::read_from(file, offset, buffer),
             // Records are still delivered from a disk that has become read-only.
-            Err(_) => Self::read_from(&File::open(self.path.join(name))?, offset, buffer),
+            Err(_) => Self::read_from(&File::open(self.path_of(name)?)?, offset, buffer),
         }
     }
 
@@ -158,7 +174,7 @@ impl Disk for Folder {
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
         self.take(name);
-        fs::remove_file(self.path.join(name))
+        fs::remove_file(self.path_of(name)?)
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
@@ -171,7 +187,20 @@ fn writable() -> OpenOptions {
     options.read(true).write(true);
     #[cfg(unix)]
     options.mode(0o600);
+    // Others may read and write, but not delete, a file that is open here.
+    #[cfg(windows)]
+    std::os::windows::fs::OpenOptionsExt::share_mode(&mut options, 3);
     options
+}
+
+#[cfg(unix)]
+fn identity(path: &Path) -> io::Result<Identity> {
+    fs::metadata(path).map(|it| Some((it.dev(), it.ino())))
+}
+
+#[cfg(not(unix))]
+fn identity(path: &Path) -> io::Result<Identity> {
+    fs::metadata(path).map(|_| None)
 }
 
 /// Other systems cannot open a directory, and make its entries durable with their files.

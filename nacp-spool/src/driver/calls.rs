@@ -40,10 +40,10 @@ pub(super) struct Calls {
     app: NApp,
     hooks: Hooks,
     /// Each lane's calls are first polled, and so sent, in the order in which they were pushed.
-    running: BTreeMap<u32, FuturesUnordered<Running>>,
+    running: BTreeMap<u64, FuturesUnordered<Running>>,
     /// The attempts that wait for their lane's headers. They share one result, which keeps their order.
-    waiting: BTreeMap<u32, Vec<Attempt>>,
-    computing: FuturesUnordered<BoxFuture<'static, (u32, Result<Headers, RequestError>)>>,
+    waiting: BTreeMap<u64, Vec<Attempt>>,
+    computing: FuturesUnordered<BoxFuture<'static, (u64, Result<Headers, RequestError>)>>,
 }
 
 impl Calls {
@@ -79,7 +79,7 @@ impl Calls {
         running.push(Running { key, to, request });
     }
 
-    pub(super) fn recall(&mut self, lane: u32, inputs: &mut Vec<Input>) {
+    pub(super) fn recall(&mut self, lane: u64, inputs: &mut Vec<Input>) {
         let recalled = self.running.remove(&lane).unwrap_or_default();
         let unsent = self.waiting.remove(&lane).unwrap_or_default();
         let keys = recalled

@@ -73,7 +73,13 @@ impl Handle {
     pub(crate) async fn send(&self, to: Destination, body: Vec<u8>) -> Result<(), SendError> {
         let (ticket, confirmation) = oneshot::channel();
         self.inbox.push(Input::Send(to, body, ticket));
-        confirmation.await.unwrap_or(Err(SendError::Closed))
+        let mut waiting = Waiting {
+            confirmation,
+            inbox: &self.inbox,
+        };
+        (&mut waiting.confirmation)
+            .await
+            .unwrap_or(Err(SendError::Closed))
     }
 
     pub(crate) async fn ask<R: Send + 'static>(
@@ -107,6 +113,22 @@ impl Drop for Handle {
     }
 }
 
+/// A send that is cancelled starts a turn, since a smaller one behind it may fit.
+struct Waiting<'a> {
+    confirmation: oneshot::Receiver<Result<(), SendError>>,
+    inbox: &'a Inbox,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if !self.confirmation.is_terminated() {
+            self.confirmation.close();
+            self.inbox.lock().has_cancelled = true;
+            self.inbox.changed.notify_one();
+        }
+    }
+}
+
 /// The inputs that the task has not taken yet. Each send in it has a future that waits, or is about to be discarded.
 #[derive(Default)]
 pub(super) struct Inbox {
@@ -117,6 +139,7 @@ pub(super) struct Inbox {
 #[derive(Default)]
 struct Queue {
     inputs: Vec<Input>,
+    has_cancelled: bool,
     is_closed: bool,
 }
 
@@ -149,12 +172,14 @@ impl Inbox {
     pub(super) fn take(&self, inputs: &mut Vec<Input>) -> bool {
         let mut queue = self.lock();
         inputs.append(&mut std::mem::take(&mut queue.inputs));
+        queue.has_cancelled = false;
         queue.is_closed
     }
 
     /// Waits until there is something to take.
     pub(super) async fn changed(&self) {
-        let is_idle = |queue: &Queue| queue.inputs.is_empty() && !queue.is_closed;
+        let is_idle =
+            |queue: &Queue| queue.inputs.is_empty() && !queue.has_cancelled && !queue.is_closed;
         while is_idle(&self.lock()) {
             self.changed.notified().await;
         }

@@ -51,7 +51,8 @@ impl<T: Ticket> Admission<T> {
                 return result;
             }
             let (mut rest, must_sync) = (&bodies[..], cx.config.sync_interval.is_none());
-            let appended = (cx.volume.restore_reserve())
+            let bytes: u64 = bodies.iter().map(|body| stored_len(body)).sum();
+            let appended = (cx.volume.fit_reserve(store.calls.load().bytes + bytes))
                 .and_then(|()| store.calls.append(&mut cx.volume, &mut rest, must_sync));
             let stored = bodies.len() - rest.len();
             for (index, ticket) in tickets.into_iter().enumerate() {

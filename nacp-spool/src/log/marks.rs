@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::{Buf as _, BufMut as _};
 
-use super::queue::Load;
+use super::load::Load;
 use super::slots::SLOTS_BYTES;
 
 /// The most records in a segment. Their bits fit in a slot.

@@ -18,32 +18,37 @@ pub(super) enum Kind {
     Dead,
 }
 
+/// Identifies a segment, and orders it in its queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    pub(super) number: u64,
+    pub(super) salt: u32,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentName {
     /// The number that the files of one destination share.
-    pub(super) store: u32,
-    /// A number that grows with each segment in its upper half, and the salt in its lower half.
-    pub(super) key: u64,
+    pub(super) store: u64,
+    pub(super) key: Key,
     pub(super) kind: Kind,
 }
 
 impl SegmentName {
     pub(super) fn parse(name: &str) -> Option<Self> {
         let (stem, extension) = name.split_once('.')?;
-        let (store, key) = stem.split_once('-')?;
+        let mut parts = stem.split('-').map(|it| u64::from_str_radix(it, 16).ok());
         let parsed = Self {
-            store: u32::from_str_radix(store, 16).ok()?,
-            key: u64::from_str_radix(key, 16).ok()?,
+            store: parts.next()??,
+            key: Key {
+                number: parts.next()??,
+                salt: parts.next()??.try_into().ok()?,
+            },
             kind: match extension {
                 "dead" => Kind::Dead,
                 _ => Kind::Calls,
             },
         };
         (parsed.to_string() == name).then_some(parsed)
-    }
-
-    pub(super) const fn number(self) -> u32 {
-        (self.key >> 32) as u32
     }
 }
 
@@ -53,7 +58,8 @@ impl fmt::Display for SegmentName {
             Kind::Calls => "calls",
             Kind::Dead => "dead",
         };
-        write!(f, "{:08x}-{:016x}.{extension}", self.store, self.key)
+        let (store, Key { number, salt }) = (self.store, self.key);
+        write!(f, "{store:08x}-{number:08x}-{salt:08x}.{extension}")
     }
 }
 

@@ -1,123 +1,20 @@
 //! A sequence of segments. Its memory grows with their number, not with that of the records.
 
 use std::collections::BTreeMap;
-use std::ops::{Add, Range, Sub};
 
-use super::names::{Kind, SegmentName};
+use super::batch::Batch;
+use super::load::Load;
+use super::names::{Key, Kind, SegmentName};
+use super::place::{Place, Span};
 use super::segment::Segment;
 use super::volume::Volume;
 use crate::error::StorageError;
-use crate::record::Record;
-
-/// A position in a queue. Places are in the order of the appends, and are never reused.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
-    segment: u64,
-    pub(super) index: u16,
-    pub(super) offset: u32,
-}
-
-/// The places from one up to, and without, another.
-pub(crate) type Span = Range<Place>;
-
-impl Place {
-    pub(crate) const FIRST: Self = Self::new(0, 0, 0);
-
-    pub(crate) const fn new(segment: u64, index: u16, offset: u32) -> Self {
-        Self {
-            segment,
-            index,
-            offset,
-        }
-    }
-
-    /// Returns the span of only this record. Reading must not continue from its end, whose offset is unknown.
-    pub(crate) const fn alone(self) -> Span {
-        self..Self::new(self.segment, self.index + 1, 0)
-    }
-}
-
-/// A number of records, and the bytes that they take.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Load {
-    pub(crate) records: u64,
-    pub(crate) bytes: u64,
-}
-
-impl Load {
-    pub(crate) const ONE: Self = Self::records(1);
-
-    /// Returns a limit on the number alone.
-    pub(crate) const fn records(records: u64) -> Self {
-        let bytes = u64::MAX;
-        Self { records, bytes }
-    }
-}
-
-impl Add for Load {
-    type Output = Self;
-
-    fn add(self, other: Self) -> Self {
-        Self {
-            records: self.records.saturating_add(other.records),
-            bytes: self.bytes.saturating_add(other.bytes),
-        }
-    }
-}
-
-impl Sub for Load {
-    type Output = Self;
-
-    fn sub(self, other: Self) -> Self {
-        Self {
-            records: self.records.saturating_sub(other.records),
-            bytes: self.bytes.saturating_sub(other.bytes),
-        }
-    }
-}
-
-/// A record that has been read from a queue.
-#[derive(Debug)]
-pub(crate) struct Entry {
-    pub(crate) place: Place,
-    pub(crate) len: u32,
-    pub(crate) record: Record,
-}
-
-impl Entry {
-    pub(super) const fn new(place: Place, len: u32, record: Record) -> Self {
-        Self { place, len, record }
-    }
-}
-
-/// The result of a read.
-#[derive(Debug)]
-pub(crate) struct Batch {
-    pub(crate) entries: Vec<Entry>,
-    /// Where the next read continues.
-    pub(crate) next: Place,
-    /// The error of a page whose records were passed over. They remain in the queue.
-    pub(crate) unreadable: Option<StorageError>,
-    room: Load,
-}
-
-impl Batch {
-    pub(super) const fn is_full(&self) -> bool {
-        self.room.records == 0 || self.room.bytes == 0
-    }
-
-    pub(super) fn push(&mut self, entry: Entry) {
-        let bytes = entry.len.into();
-        self.room = self.room - Load { records: 1, bytes };
-        self.entries.push(entry);
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct Queue {
-    store: u32,
+    store: u64,
     kind: Kind,
-    segments: BTreeMap<u64, Segment>,
+    segments: BTreeMap<Key, Segment>,
     load: Load,
     /// No live record precedes it.
     head: Place,
@@ -127,7 +24,7 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(store: u32, kind: Kind) -> Self {
+    pub(super) fn new(store: u64, kind: Kind) -> Self {
         Self {
             store,
             kind,
@@ -139,9 +36,15 @@ impl Queue {
         }
     }
 
-    pub(super) fn insert(&mut self, key: u64, segment: Segment) {
+    pub(super) fn insert(&mut self, key: Key, segment: Segment) {
         self.load = self.load + segment.live();
         self.segments.insert(key, segment);
+    }
+
+    pub(super) fn absorb(&mut self, mut other: Self) {
+        self.segments.append(&mut other.segments);
+        (self.load, self.head) = (self.load + other.load, Place::FIRST);
+        self.damaged += other.damaged;
     }
 
     /// Closes every segment that recovery may not append to.
@@ -177,9 +80,17 @@ impl Queue {
         Place::FIRST..self.last().map_or(Place::FIRST, |last| last.span().end)
     }
 
-    /// Returns the place of the record that was appended last, unless that is removed.
-    pub(crate) fn newest(&self) -> Option<Place> {
-        self.last()?.newest()
+    /// Returns the newest live record at or after `from`.
+    pub(crate) fn newest(&self, from: Place) -> Option<Place> {
+        let mut segments = self.segments.range(from.segment..).rev();
+        segments.find_map(|(_, segment)| segment.last_live(from))
+    }
+
+    /// Returns a live record at or after `from`, which `draw` chooses. It may miss one.
+    pub(crate) fn sample(&self, from: Place, draw: u64) -> Option<Place> {
+        let mut segments = self.segments.range(from.segment..);
+        let index = ((draw >> 32) * segments.clone().count() as u64) >> 32;
+        segments.nth(index as usize)?.1.any_live(from, draw as u32)
     }
 
     pub(crate) fn has_unsynced_records(&self) -> bool {
@@ -213,10 +124,10 @@ impl Queue {
         // So only the last segment can have unsynced records.
         self.sync(volume)?;
         self.close_last(volume);
-        let (number, salt) = (volume.next_number()?, volume.random().next() >> 32);
+        let (number, salt) = (volume.next_number()?, volume.random().next() as u32);
         let name = SegmentName {
             store: self.store,
-            key: (u64::from(number) << 32) | salt,
+            key: Key { number, salt },
             kind: self.kind,
         };
         self.insert(name.key, Segment::create(volume, name)?);
@@ -245,12 +156,7 @@ impl Queue {
     ) -> Result<Batch, StorageError> {
         let is_from_head = span.start <= self.head;
         let span = span.start.max(self.head)..span.end;
-        let mut batch = Batch {
-            entries: Vec::new(),
-            next: span.end,
-            unreadable: None,
-            room: limit,
-        };
+        let mut batch = Batch::new(span.end, limit);
         if span.is_empty() {
             return Ok(batch);
         }
@@ -292,16 +198,17 @@ impl Queue {
         segment.is_some_and(|segment| segment.is_live(place.index))
     }
 
-    /// Returns the spans of the segments whose live records take at most a quarter of them.
+    /// Returns the span and the live bytes of each segment whose live records take at most a quarter of it.
     ///
     /// An open segment may still fill up. It counts only on a full disk, and only if it is worth the pages of its successor.
-    pub(crate) fn sparse_segments(&self, is_disk_full: bool) -> impl Iterator<Item = Span> {
+    pub(crate) fn sparse_segments(&self, is_disk_full: bool) -> impl Iterator<Item = (Span, u64)> {
         let is_sparse = move |segment: &&Segment| {
             let (live, used) = (segment.live(), segment.used());
             let is_final = !segment.is_open() || (is_disk_full && used >= MIN_REPLACED);
             is_final && live.records > 0 && live.bytes <= used / 4
         };
-        self.segments.values().filter(is_sparse).map(Segment::span)
+        let sparse = self.segments.values().filter(is_sparse);
+        sparse.map(|segment| (segment.span(), segment.live().bytes))
     }
 
     /// Makes the removals durable, and deletes the segments without live records. With `keeps_open`, a small open one stays, so that
@@ -317,7 +224,7 @@ impl Queue {
         self.unsaved_removals = 0;
         self.segments.retain(|_, segment| {
             let is_reused = keeps_open && segment.is_open() && segment.used() < MAX_REUSED;
-            let stays = segment.live().records > 0 || is_reused;
+            let stays = segment.live().records > 0 || is_reused || segment.unread_end().is_some();
             let step = match stays {
                 true => segment.save(volume.disk()),
                 false => segment.delete(volume),

@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use super::frame::{HEAD_BYTES, Head};
+use super::sectors::{self, PAGE};
 use crate::disk::Disk;
 use crate::error::StorageError;
 
-/// The first read is of one page, and each further one twice as long, up to [`MAX_READ`].
-const PAGE: usize = 4096;
+/// The first read is of one page, and each further one twice as long, up to this.
 const MAX_READ: usize = 256 << 10;
 
 pub(super) struct Scanner<'a> {
@@ -104,32 +104,11 @@ impl<'a> Scanner<'a> {
         self.buffer_offset = offset;
         self.buffer = vec![0; len.max(self.read_len).min(remaining)];
         self.read_len = (2 * self.read_len).min(MAX_READ);
-        match self.disk.read(self.name, offset.into(), &mut self.buffer) {
-            Ok(count) => self.buffer.truncate(count),
-            Err(error) => self.recover(StorageError::of(error))?,
+        match sectors::read(self.disk, self.name, offset.into(), &mut self.buffer) {
+            Ok(unreadable) => self.unreadable = unreadable.or_else(|| self.unreadable.take()),
+            Err(error) if error.is_not_found() => self.buffer.clear(),
+            Err(error) => return Err(error),
         }
         Ok(0..self.buffer.len())
-    }
-
-    /// Reads around bad sectors, so that they do not hide the records after them.
-    #[cold]
-    fn recover(&mut self, error: StorageError) -> Result<(), StorageError> {
-        if error.is_not_found() {
-            self.buffer.clear();
-            return Ok(());
-        }
-        if self.disk.read(self.name, 0, &mut [0]).is_err() {
-            return Err(error);
-        }
-        let mut offset = u64::from(self.buffer_offset);
-        let first = (PAGE - offset as usize % PAGE).min(self.buffer.len());
-        let (first, rest) = self.buffer.split_at_mut(first);
-        for page in [first].into_iter().chain(rest.chunks_mut(PAGE)) {
-            if self.disk.read(self.name, offset, page).is_err() {
-                self.unreadable = Some(error.clone());
-            }
-            offset += page.len() as u64;
-        }
-        Ok(())
     }
 }

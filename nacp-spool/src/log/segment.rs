@@ -2,10 +2,12 @@
 
 use std::ops::Range;
 
+use super::batch::{Batch, Entry};
 use super::frame::{Head, stored_len};
+use super::load::Load;
 use super::marks::{MAX_RECORDS, Marks};
-use super::names::SegmentName;
-use super::queue::{Batch, Entry, Load, Place, Span};
+use super::names::{Key, SegmentName};
+use super::place::{Place, Span};
 use super::scanner::Scanner;
 use super::slots::{SLOTS_BYTES, Slots};
 use super::volume::Volume;
@@ -19,13 +21,20 @@ const MAX_AHEAD: u32 = 256 << 10;
 /// With a sync interval, a sync is also made once this much has been written.
 const MAX_UNSYNCED: usize = 1 << 20;
 
+/// The end is saved once it has moved this far. That bounds what an open reads, and what a truncation can take without a report.
+const MAX_UNSAVED: u32 = 64 << 10;
+
 #[derive(Debug)]
 pub(super) struct Segment {
     name: String,
-    key: u64,
+    key: Key,
     marks: Marks,
     slots: Slots,
     has_unsaved_marks: bool,
+    /// The end that the slots name.
+    saved_end: u32,
+    /// The error of a page after that end which the open could not read. It may hold records, so the file is neither cut nor deleted.
+    unread_end: Option<StorageError>,
     /// The length of the file.
     allocated: u32,
     /// Only a segment whose end is known to be followed by zeros takes more records.
@@ -58,6 +67,8 @@ impl Segment {
             marks: Marks::new(),
             slots: Slots::default(),
             has_unsaved_marks: false,
+            saved_end: SLOTS_BYTES,
+            unread_end: None,
             allocated: len,
             is_open: true,
             durability: Durability::Written,
@@ -76,6 +87,7 @@ impl Segment {
         let (slots, value) = Slots::load(disk, &this.name, salt)?;
         this.slots = slots;
         this.marks = Marks::decode(&value).unwrap_or_else(Marks::new);
+        this.saved_end = this.marks.end();
         let offsets = this.marks.end()..this.allocated;
         let indexes = this.marks.count()..MAX_RECORDS;
         let mut scanner = Scanner::new(disk, &this.name, salt, offsets, indexes);
@@ -86,16 +98,18 @@ impl Segment {
                 this.has_unsaved_marks = true;
             }
         }
-        if let Some(error) = scanner.unreadable() {
-            return Err(error.clone());
-        }
-        let is_torn = scanner.has_skipped_data();
-        this.is_open &= !is_torn && this.marks.count() > 0 && this.marks.end() <= this.allocated;
+        this.unread_end = scanner.unreadable().cloned();
+        let is_torn = scanner.has_skipped_data() && this.unread_end.is_none();
+
+        this.is_open &= !is_torn
+            && this.unread_end.is_none()
+            && this.marks.count() > 0
+            && this.marks.end() <= this.allocated;
         Ok((this, is_torn))
     }
 
     const fn salt(&self) -> u32 {
-        self.key as u32
+        self.key.salt
     }
 
     pub(super) const fn live(&self) -> Load {
@@ -109,6 +123,10 @@ impl Segment {
 
     pub(super) fn is_live(&self, index: u16) -> bool {
         self.marks.is_live(index)
+    }
+
+    pub(super) const fn unread_end(&self) -> Option<&StorageError> {
+        self.unread_end.as_ref()
     }
 
     pub(super) const fn is_open(&self) -> bool {
@@ -127,11 +145,22 @@ impl Segment {
         self.place(0, SLOTS_BYTES)..self.place(self.marks.count(), self.marks.end())
     }
 
-    /// Returns the place of the last record, unless that is removed.
-    pub(super) fn newest(&self) -> Option<Place> {
-        let index = self.marks.count().checked_sub(1)?;
-        let place = self.place(index, self.marks.last());
-        self.marks.is_live(index).then_some(place)
+    /// Returns the last live record at or after `from`.
+    pub(super) fn last_live(&self, from: Place) -> Option<Place> {
+        let index = self.indexes_from(from).rfind(|it| self.is_live(*it))?;
+        let is_last = index + 1 == self.marks.count();
+        Some(self.place(index, if is_last { self.marks.last() } else { 0 }))
+    }
+
+    /// Returns a live record at or after `from`, which `draw` chooses.
+    pub(super) fn any_live(&self, from: Place, draw: u32) -> Option<Place> {
+        let indexes = self.indexes_from(from);
+        let start = indexes.start + ((u64::from(draw) * indexes.len() as u64) >> 32) as u16;
+        Some(self.place(self.marks.first_live(start..indexes.end)?, 0))
+    }
+
+    fn indexes_from(&self, from: Place) -> Range<u16> {
+        from.max(self.span().start).index..self.marks.count()
     }
 
     /// Returns how many of the records fit. An empty segment takes one of any size.
@@ -167,6 +196,7 @@ impl Segment {
             let (index, offset) = (self.marks.count(), self.marks.end());
             self.marks.push(index, offset, stored_len(body) as u32);
         }
+        self.has_unsaved_marks |= self.marks.end() - self.saved_end >= MAX_UNSAVED;
         Ok(())
     }
 
@@ -233,7 +263,8 @@ impl Segment {
     /// Takes no more records, and frees what follows the last one.
     pub(super) fn close(&mut self, disk: &mut dyn Disk) {
         let end = self.marks.end();
-        if self.allocated > end && disk.truncate(&self.name, end.into()).is_ok() {
+        let has_excess = self.allocated > end && self.unread_end.is_none();
+        if has_excess && disk.truncate(&self.name, end.into()).is_ok() {
             self.allocated = end;
         }
         self.has_unsaved_marks |= self.is_open && self.marks.count() > 0;
@@ -262,7 +293,7 @@ impl Segment {
             Err(error) if error.is_not_found() => self.is_open = false,
             saved => saved?,
         }
-        self.has_unsaved_marks = false;
+        (self.has_unsaved_marks, self.saved_end) = (false, self.marks.end());
         Ok(())
     }
 
@@ -294,12 +325,13 @@ impl Segment {
         damage: &mut Vec<Span>,
     ) -> Result<(), StorageError> {
         let own = self.span();
-        let (mut at, until) = (span.start.max(own.start), span.end.min(own.end));
+        let (from, until) = (span.start.max(own.start), span.end.min(own.end));
+        let mut at = if from.offset == 0 { own.start } else { from };
         // A frame's length must not allocate more than a truncated file has.
         let offsets = at.offset..own.end.offset.min(self.allocated);
         let indexes = at.index..own.end.index;
         let mut scanner = Scanner::new(disk, &self.name, self.salt(), offsets, indexes);
-        while let Some(live) = self.marks.first_live(at.index..until.index) {
+        while let Some(live) = self.marks.first_live(at.index.max(from.index)..until.index) {
             if batch.is_full() {
                 batch.next = at;
                 return Ok(());

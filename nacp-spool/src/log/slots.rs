@@ -4,10 +4,11 @@
 use bytes::{Buf as _, BufMut as _};
 
 use super::frame::checksum;
+use super::sectors::{self, PAGE};
 use crate::disk::Disk;
 use crate::error::StorageError;
 
-const SLOT_BYTES: usize = 4096;
+const SLOT_BYTES: usize = PAGE;
 
 /// The space that both slots take.
 pub(super) const SLOTS_BYTES: u32 = 2 * SLOT_BYTES as u32;
@@ -26,7 +27,9 @@ impl Slots {
         salt: u32,
     ) -> Result<(Self, Vec<u8>), StorageError> {
         let mut pages = vec![0; SLOTS_BYTES as usize];
-        disk.read(name, 0, &mut pages).map_err(StorageError::of)?;
+        // A slot on a bad sector counts as torn, which at worst repeats records.
+        sectors::read(disk, name, 0, &mut pages)?;
+        pages.resize(SLOTS_BYTES as usize, 0);
         let slots = pages.chunks(SLOT_BYTES);
         let newest = slots.filter_map(|slot| decode(slot, salt)).max();
         let (generation, value) = newest.unwrap_or_default();

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::batch::Entry;
+use super::load::Load;
 use super::names::{Kind, SegmentName, check_format};
-use super::queue::{Entry, Load, Queue, Span};
+use super::place::Span;
+use super::queue::Queue;
 use super::segment::Segment;
 use super::volume::Volume;
 use crate::config::Config;
@@ -35,9 +38,17 @@ impl Contents {
                 store.load_segment(&mut volume, name, *len)?;
             }
         }
-        let mut stores = Vec::new();
+        let mut stores: Vec<(_, Store)> = Vec::new();
         for mut store in found.into_values() {
-            stores.push((store.find_destination(&mut volume)?, store));
+            let destination = store.find_destination(&mut volume)?;
+            // A destination gets a second number if a power cut undoes a deletion, or a bad sector hides its files from one open.
+            match stores
+                .iter_mut()
+                .find(|it| destination.is_some() && it.0 == destination)
+            {
+                Some((_, earlier)) => earlier.absorb(store),
+                None => stores.push((destination, store)),
+            }
         }
         Ok(Self { volume, stores })
     }
@@ -45,10 +56,12 @@ impl Contents {
 
 #[derive(Debug)]
 pub(crate) struct Store {
-    number: u32,
+    number: u64,
     pub(crate) calls: Queue,
     pub(crate) dead: Queue,
     torn_ends: u64,
+    /// The error of a bad sector that the open has met.
+    unreadable: Option<StorageError>,
 }
 
 impl Store {
@@ -56,12 +69,13 @@ impl Store {
         volume.next_number().map(Self::numbered)
     }
 
-    fn numbered(number: u32) -> Self {
+    fn numbered(number: u64) -> Self {
         Self {
             number,
             calls: Queue::new(number, Kind::Calls),
             dead: Queue::new(number, Kind::Dead),
             torn_ends: 0,
+            unreadable: None,
         }
     }
 
@@ -77,8 +91,19 @@ impl Store {
             loaded => loaded?,
         };
         self.torn_ends += u64::from(is_torn);
+        self.unreadable = segment
+            .unread_end()
+            .cloned()
+            .or_else(|| self.unreadable.take());
         self.queue(name.kind).insert(name.key, segment);
         Ok(())
+    }
+
+    fn absorb(&mut self, other: Self) {
+        self.calls.absorb(other.calls);
+        self.dead.absorb(other.dead);
+        self.torn_ends += other.torn_ends;
+        self.unreadable = other.unreadable.or_else(|| self.unreadable.take());
     }
 
     /// Every record names its destination, so no damaged header can orphan the others.
@@ -86,22 +111,21 @@ impl Store {
         &mut self,
         volume: &mut Volume,
     ) -> Result<Option<Destination>, StorageError> {
-        let mut unreadable = None;
         for queue in [&mut self.calls, &mut self.dead] {
             let batch = queue.read(volume, queue.span(), Load::ONE)?;
             if let Some(entry) = batch.entries.first() {
                 return Ok(Some(Destination::of(&entry.record.call)));
             }
-            unreadable = unreadable.or(batch.unreadable);
+            self.unreadable = batch.unreadable.or_else(|| self.unreadable.take());
         }
-        unreadable.map_or(Ok(None), Err)
+        Ok(None)
     }
 
-    /// Cuts off torn ends, and returns their number.
-    pub(crate) fn repair(&mut self, volume: &mut Volume) -> u64 {
+    /// Cuts off torn ends. Returns their number, and the error of a bad sector that may hide records until the next open.
+    pub(crate) fn repair(&mut self, volume: &mut Volume) -> (u64, Option<StorageError>) {
         self.calls.repair(volume);
         self.dead.repair(volume);
-        std::mem::take(&mut self.torn_ends)
+        (self.torn_ends, self.unreadable.take())
     }
 
     const fn queue(&mut self, kind: Kind) -> &mut Queue {
@@ -111,7 +135,7 @@ impl Store {
         }
     }
 
-    pub(crate) const fn number(&self) -> u32 {
+    pub(crate) const fn number(&self) -> u64 {
         self.number
     }
 

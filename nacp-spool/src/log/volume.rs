@@ -22,10 +22,11 @@ pub(crate) struct Losses {
 pub(crate) struct Volume {
     disk: Box<dyn Disk>,
     random: Random,
-    last_number: u32,
+    last_number: u64,
     segment_limit: u32,
-    reserve_bytes: u32,
-    has_reserve: bool,
+    /// The length of the reserve, and what it has beyond a quarter of a segment.
+    reserved: u64,
+    min_reserve: u64,
     /// Whether a file has been removed since the folder was synced.
     has_unsynced_removal: bool,
     /// `None` until the marker has its full length.
@@ -41,9 +42,9 @@ impl Volume {
         config: &Config,
         seed: u64,
     ) -> Result<Self, StorageError> {
-        let has = |name: &str, len: u32| files.contains(&(name.to_owned(), len.into()));
+        let len_of = |name: &str| Some(files.iter().find(|file| file.0 == name)?.1);
         let (mut marker, mut losses) = (None, Losses::default());
-        if has(MARKER, SLOTS_BYTES) {
+        if len_of(MARKER) == Some(SLOTS_BYTES.into()) {
             let (slots, value) = Slots::load(&mut *disk, MARKER, MARKER_SALT)?;
             let mut value = &value[..];
             losses.evicted = value.try_get_u64_le().unwrap_or_default();
@@ -51,14 +52,14 @@ impl Volume {
             marker = Some(slots);
         }
         let segments = files.iter().filter_map(|it| SegmentName::parse(&it.0));
-        let numbers = segments.map(|name| name.number().max(name.store));
+        let numbers = segments.map(|name| name.key.number.max(name.store));
         Ok(Self {
             disk,
             random: Random::new(seed),
             last_number: numbers.max().unwrap_or_default(),
             segment_limit: config.segment_limit(),
-            reserve_bytes: config.reserve_bytes,
-            has_reserve: has(RESERVE, config.reserve_bytes),
+            reserved: len_of(RESERVE).unwrap_or_default(),
+            min_reserve: config.min_reserve,
             has_unsynced_removal: false,
             marker,
             losses,
@@ -89,7 +90,7 @@ impl Volume {
     }
 
     /// Returns a number above all that the folder's names contain.
-    pub(super) fn next_number(&mut self) -> Result<u32, StorageError> {
+    pub(super) fn next_number(&mut self) -> Result<u64, StorageError> {
         let exhausted = || std::io::Error::other("the spool has run out of file numbers");
         let next = self.last_number.checked_add(1);
         self.last_number = next.ok_or_else(|| StorageError::of(exhausted()))?;
@@ -131,11 +132,31 @@ impl Volume {
         Ok(())
     }
 
-    /// New records may be stored only beside the reserve, so that they never take its space.
-    pub(crate) fn restore_reserve(&mut self) -> Result<(), StorageError> {
-        if !self.has_reserve {
-            self.create(RESERVE, self.reserve_bytes)?;
-            self.has_reserve = true;
+    /// Grows the reserve to what compacting a queue of so many bytes can need. New records are stored only after that, so they never take
+    /// its space.
+    pub(crate) fn fit_reserve(&mut self, queue_bytes: u64) -> Result<(), StorageError> {
+        let segment = queue_bytes
+            .min(self.segment_limit.into())
+            .next_power_of_two();
+        let wanted = self.min_reserve + segment.min(self.segment_limit.into()) / 4;
+        if wanted <= self.reserved {
+            return Ok(());
+        } else if self.reserved == 0 {
+            self.disk.create(RESERVE).map_err(StorageError::of)?;
+        }
+        // It needs no sync: the space is taken at once, and the next open sees what a power cut has left.
+        let zeros = vec![0; (wanted - self.reserved) as usize];
+        let written = self.disk.write(RESERVE, self.reserved, &zeros);
+        match written.map_err(StorageError::of) {
+            Ok(()) => self.reserved = wanted,
+            Err(error) if error.is_not_found() && self.reserved > 0 => {
+                self.reserved = 0;
+                return self.fit_reserve(queue_bytes);
+            }
+            Err(error) => {
+                drop(self.disk.truncate(RESERVE, self.reserved));
+                return Err(error);
+            }
         }
         Ok(())
     }
@@ -146,9 +167,9 @@ impl Volume {
         mut write: impl FnMut(&mut Self) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         match write(self) {
-            Err(error) if error.is_disk_full() && self.has_reserve => {
+            Err(error) if error.is_disk_full() && self.reserved > 0 => {
                 self.remove(RESERVE)?;
-                self.has_reserve = false;
+                self.reserved = 0;
                 self.sync_removals()?;
                 write(self)
             }

@@ -19,7 +19,7 @@ const ROTATION: [Source; 5] = [
     Source::Fresh,
     Source::Suspect,
     Source::Sweep,
-    Source::Newest,
+    Source::Ahead,
 ];
 
 #[derive(Debug, Default)]
@@ -34,6 +34,8 @@ pub(super) struct Health {
     next_probe: Option<Instant>,
     delay: Duration,
     turn: usize,
+    /// Selects the kind of the next look ahead.
+    looks_ahead: u64,
 }
 
 impl Health {
@@ -46,7 +48,7 @@ impl Health {
         self.retry_failures >= OUTAGE && !self.is_unreachable()
     }
 
-    const fn is_unreachable(&self) -> bool {
+    pub(super) const fn is_unreachable(&self) -> bool {
         matches!(
             self.last_failure,
             Some(Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders)
@@ -78,10 +80,13 @@ impl Health {
         let is_due = self.probe.is_none() && self.next_probe.is_none_or(|at| at <= now);
         // No record is at fault while none leaves, so the same one probes and the order is kept.
         let turn = if self.is_unreachable() { 0 } else { self.turn };
-        let is_refused = self.is_down() && self.last_failure == Some(Verdict::Failed);
+        let has_arrived = matches!(
+            self.last_failure,
+            Some(Verdict::Failed | Verdict::Unanswered)
+        );
         let sources = ROTATION.into_iter().cycle().skip(turn).take(ROTATION.len());
         sources.filter(move |source| match source {
-            Source::Newest => is_due && is_refused,
+            Source::Ahead => is_due && has_arrived && self.is_down(),
             Source::Returned | Source::Suspect | Source::Fresh | Source::Sweep => {
                 is_due && !self.open_sources().contains(source)
             }
@@ -101,8 +106,13 @@ impl Health {
         self.turn = ROTATION.iter().take_while(|it| **it != source).count() + 1;
     }
 
-    /// Leaves the newest record alone until the next failure.
-    pub(super) const fn skip_newest(&mut self) {
+    pub(super) const fn looks_ahead(&self) -> u64 {
+        self.looks_ahead
+    }
+
+    /// Counts a look ahead. The next one waits for another failure.
+    pub(super) const fn look_ahead(&mut self) {
+        self.looks_ahead += 1;
         self.last_failure = None;
     }
 
@@ -128,6 +138,8 @@ impl Health {
             self.delay = Duration::ZERO;
         }
         (self.first_failures, self.last_failure, self.next_probe) = (0, None, None);
+        // The same look is likely to find another good record.
+        self.looks_ahead = self.looks_ahead.saturating_sub(1);
     }
 
     /// The window stays closed until a probe succeeds. So a record that crashes the server takes no others with it.

@@ -14,7 +14,7 @@ pub(super) fn small_config() -> Config {
     Config {
         window: 4,
         segment_bytes: 600,
-        reserve_bytes: 12 << 10,
+        min_reserve: 9 << 10,
         timed_retries: 6,
         ..Config::default()
     }
@@ -142,7 +142,7 @@ impl Mix {
             3 | 4 if self.has_disk_faults => faults.failing_syncs = dice.pick(&[1, 1, 2, 5]),
             5 if self.has_disk_faults => faults.failing_writes = dice.pick(&[1, 3]),
             6 if self.has_read_faults => faults.failing_reads = dice.pick(&[1, 2, 3, 9]),
-            7 if self.has_read_faults => faults.bad_byte = Some(8192 + dice.roll(5000)),
+            7 if self.has_read_faults => faults.bad_byte = Some(dice.roll(13_000)),
             _ => {}
         }
         faults
@@ -226,7 +226,8 @@ pub(super) fn run(seed: u64, traces: bool) -> BTreeSet<&'static str> {
     }
     world.medium.state().fatal_operation = None;
     world.faults(|faults| *faults = Faults::default());
-    if !world.is_running() {
+    // What a bad sector has hidden from an open stays hidden until the next.
+    if !world.is_running() || world.has_hidden_records {
         world.restart(Stop::Kill);
     }
     check_independence(&mut world, &mix);
@@ -254,8 +255,8 @@ fn check_independence(world: &mut World, mix: &Mix) {
         to >= away && !matches!(fate, Fate::Poison | Fate::Hangs | Fate::Crashes)
     };
     let mut held = Vec::new();
-    // A probe passes one failing record at a time, and waits for one that hangs.
-    for _ in 0..world.sends.len().max(10) {
+    // Probes give each failing record its turn, which takes up to 200 s if it crashes the server. Some records need 13 turns.
+    for _ in 0..13 * world.sends.len().max(10) {
         world.run(Duration::from_secs(200));
         held = world.oracle.clone().audit(&world.medium);
         held.retain(|number| is_good(world.sends[*number]));
@@ -263,5 +264,8 @@ fn check_independence(world: &mut World, mix: &Mix) {
             return;
         }
     }
-    panic!("19.3.4 a failure holds up other records: {held:?}");
+    let last = world.attempts.iter().rev().take(12).rev();
+    let last =
+        Vec::from_iter(last.map(|(at, number)| (at.as_secs(), number, world.sends[*number].1)));
+    panic!("19.3.4 a failure holds up other records: after {last:?}, {held:?}");
 }

@@ -76,6 +76,10 @@ impl State {
             .sum()
     }
 
+    pub(super) fn len_of(&self, name: &str) -> Option<usize> {
+        Some(self.files[self.names.get(name)?].cached.len())
+    }
+
     pub(super) fn names(&self) -> Vec<String> {
         self.names.keys().cloned().collect()
     }
@@ -156,7 +160,12 @@ impl State {
     fn change(&mut self, name: &str, change: Change) -> io::Result<()> {
         let file = self.file(name)?;
         change.apply(&mut file.cached);
-        file.unsynced.push(change);
+        // Nothing reads the reserve, so its parts would only multiply the choices of a power cut.
+        if name == "reserve" {
+            file.unsynced = vec![Change::Resize(file.cached.len())];
+        } else {
+            file.unsynced.push(change);
+        }
         Ok(())
     }
 

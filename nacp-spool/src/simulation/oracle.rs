@@ -165,14 +165,9 @@ impl Oracle {
         let lane = self.lanes.entry(sent.to.clone()).or_default();
         lane.in_flight.insert(number);
         lane.attempts_in_flight += 1;
-        // A removed file that returns after a failed sync has a window of its own.
-        let has_one_lane = !(self.has_had_disk_fault && self.has_had_power_cut);
         let is_within = lane.attempts_in_flight <= config.calls_in_flight();
-        assert!(
-            is_within || !has_one_lane,
-            "19.2.2 the window is exceeded: {number}"
-        );
-        if self.has_had_read_fault && !config.is_ordered || !has_one_lane {
+        assert!(is_within, "19.2.2 the window is exceeded: {number}");
+        if self.has_had_read_fault && !config.is_ordered {
             return sent.has_attempt = true;
         }
         if lane.first_failures >= 8 {
@@ -192,7 +187,7 @@ impl Oracle {
             self.first_attempts.insert(number);
             let is_in_order = lane.last_first_attempt < Some(number);
             assert!(is_in_order, "19.2.1 calls start out of order: {number}");
-            // Any attempt during an outage may be the probe of the newest record.
+            // Any attempt during an outage may be a probe ahead.
             if lane.failures < 8 || config.is_ordered {
                 lane.last_first_attempt = Some(number);
             }
@@ -206,7 +201,7 @@ impl Oracle {
             if has_passed && !can_vanish {
                 let is_probe = lane.failures >= 8 && !config.is_ordered;
                 assert!(is_probe, "19.2.1 an untried call is passed: {number}");
-                self.reached.insert("a probe of the newest record");
+                self.reached.insert("a probe ahead");
             }
         }
     }
@@ -368,8 +363,13 @@ impl Oracle {
         waiting
     }
 
-    pub(super) const fn start(&mut self) {
+    pub(super) fn start(&mut self, may_miss_a_slot: bool) {
         self.starts += 1;
+        if may_miss_a_slot {
+            self.has_had_disk_fault = true;
+            // Removed records can then return, also those that a compaction has copied.
+            (self.sent.iter_mut()).for_each(|sent| sent.copies = u32::MAX / 2);
+        }
     }
 
     fn read(&mut self, medium: &Medium) -> [Vec<usize>; 2] {

@@ -71,15 +71,14 @@ fn cut_everywhere(config: &Config) -> (u64, u64) {
 fn config() -> Config {
     Config {
         window: 2,
-        // A power cut has choices for each unsynced write, and nothing reads the reserve.
-        reserve_bytes: 0,
+
         ..small_config()
     }
 }
 
 #[test]
 fn no_power_cut_loses_a_confirmed_record_or_repeats_too_many() {
-    assert_eq!(cut_everywhere(&config()), (70, 1422));
+    assert_eq!(cut_everywhere(&config()), (70, 2850));
 }
 
 #[test]
@@ -88,7 +87,7 @@ fn with_an_interval_a_power_cut_loses_only_the_last_one() {
         sync_interval: Some(Duration::from_millis(10)),
         ..config()
     };
-    assert_eq!(cut_everywhere(&config), (66, 1647));
+    assert_eq!(cut_everywhere(&config), (66, 3330));
 }
 
 #[test]
@@ -99,5 +98,5 @@ fn in_strict_order_with_evictions_a_power_cut_repeats_at_most_one() {
         max_records: 6,
         ..config()
     };
-    assert_eq!(cut_everywhere(&config), (86, 1376));
+    assert_eq!(cut_everywhere(&config), (86, 2758));
 }

@@ -83,6 +83,8 @@ pub(super) struct World {
     backlog: Vec<(AttemptKey, usize)>,
     /// When each crashed server returns.
     restarts: BTreeMap<usize, Duration>,
+    /// Whether the last open has met a read error.
+    pub(super) has_hidden_records: bool,
     /// What has happened, for the directed tests.
     pub(super) attempts: Vec<(Duration, usize)>,
     pub(super) delivered: Vec<usize>,
@@ -113,6 +115,7 @@ impl World {
             responses: BTreeMap::new(),
             backlog: Vec::new(),
             restarts: BTreeMap::new(),
+            has_hidden_records: false,
             attempts: Vec::new(),
             delivered: Vec::new(),
             errors: Vec::new(),
@@ -150,13 +153,20 @@ impl World {
     /// Opens the spool, which a faulty disk may prevent.
     pub(super) fn start(&mut self) {
         self.oracle.audit(&self.medium);
-        self.oracle.start();
+
+        let faults = self.medium.state().faults.clone();
+        self.has_hidden_records = faults.failing_reads > 0 || faults.bad_byte.is_some();
+        self.oracle.start(self.has_hidden_records);
+        let has_marker = self.medium.state().len_of("nacp-spool-1") == Some(8192);
         let (disk, seed) = (Box::new(self.medium.clone()), self.dice.next());
         match Engine::open(self.epoch + self.now, disk, self.config.clone(), seed) {
             Ok(engine) => self.engine = Some(engine),
             Err(error) => {
-                let oracle = &self.oracle;
-                let is_faulty = oracle.has_had_disk_fault || oracle.has_had_read_fault;
+                // Neither a bad sector nor a full disk keeps an existing spool from opening, except in strict order.
+                let is_faulty = faults.is_read_only
+                    || faults.failing_syncs + faults.failing_writes + faults.failing_reads > 0
+                    || (faults.capacity.is_some() && !has_marker)
+                    || (faults.bad_byte.is_some() && self.config.is_ordered);
                 let is_dead = self.medium.state().is_dead();
                 assert!(
                     is_faulty || is_dead,

@@ -24,6 +24,18 @@ async fn by_default_sends_wait_in_order_and_a_cancelled_one_is_withdrawn() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_small_send_proceeds_when_the_large_one_before_it_is_cancelled() {
+    let site = Site::new().await;
+    let spool = site.builder().max_bytes(400).open().await.unwrap();
+    let large = || spool.send(site.app.request::<()>("control", "note", &vec![0_u8; 200]));
+    large().await.unwrap();
+    let start = tokio::time::Instant::now();
+    let (cancelled, _) =
+        tokio::join!(biased; timeout(5 * SECOND, large()), site.report(&spool, [1]));
+    assert_eq!((cancelled.is_err(), start.elapsed()), (true, 5 * SECOND));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_close_fails_the_sends_that_wait() {
     let site = Site::new().await;
     let spool = site.builder().max_records(1).open().await.unwrap();

@@ -157,6 +157,34 @@ async fn no_send_is_confirmed_into_a_deleted_folder() {
     assert_eq!(site.reasons()[0], ("storage".to_owned(), 1));
 }
 
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
+async fn a_folder_that_is_briefly_absent_loses_nothing() {
+    let site = Site::new().await;
+    let spool = site.builder().max_bytes(1 << 20).open().await.unwrap();
+    let padded = |reading| site.control.report(reading).header("pad", "x".repeat(8000));
+    for reading in 0..100 {
+        spool.send(padded(reading)).await.unwrap();
+    }
+    // Other destinations push those files out of the cache of descriptors.
+    for other in 0..20 {
+        spool
+            .send(site.app.request::<()>(format!("other-{other}"), "note", &0))
+            .await
+            .unwrap();
+    }
+    let elsewhere = site.path.with_extension("moved");
+    fs::rename(&site.path, &elsewhere).unwrap();
+    let _server = site.serve().await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    fs::rename(&elsewhere, &site.path).unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(
+        (site.table.readings(), spool.status().damaged),
+        (Vec::from_iter(0..100), 0)
+    );
+}
+
 #[tokio::test(start_paused = true)]
 async fn clones_of_one_image_do_not_repeat_ids() {
     let (original, clone) = (Site::new().await, Site::new().await);

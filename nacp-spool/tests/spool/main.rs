@@ -6,4 +6,6 @@ mod dead_letters;
 mod delivery;
 mod files;
 mod headers;
+#[cfg(feature = "metrics")]
+mod metrics;
 mod site;

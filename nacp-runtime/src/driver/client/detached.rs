@@ -15,13 +15,13 @@ use crate::RequestError;
 /// An unsent ability call as plain data, which refers to no client and no app. A queue such as `nacp-spool` stores it.
 ///
 /// Make one with `try_from` from a call that has not been polled. That fails as the call would, and refuses a job, a key, `within`
-/// and `fail_fast`, which have no meaning for a call that is sent later.
+/// and `fail_fast`, which have no meaning for a call that is sent later. `idempotent` is not kept.
 #[derive(Clone, PartialEq)]
 #[non_exhaustive]
 pub struct DetachedCall {
     /// The app that it names, or `None` for any that has the ability.
     pub to: Option<AppId>,
-    /// The app or name prefix to which a call to any app is confined.
+    /// The app or name prefix to which a call to any app is confined. It is ignored if `to` is set.
     pub among: Option<AppId>,
     /// The ability.
     pub name: Text,
@@ -59,7 +59,7 @@ impl DetachedCall {
                 Outgoing::encoded(&route, None, &self.name, argument)
             }
         };
-        if let Some(among) = self.among {
+        if let Some(among) = self.among.filter(|_| outgoing.route.balancer.is_some()) {
             outgoing.set_among(Ok(among));
         }
         outgoing.set_headers(self.headers);

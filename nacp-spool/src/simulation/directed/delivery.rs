@@ -156,16 +156,34 @@ fn a_database_that_is_down_for_a_day_gets_only_probes_and_costs_no_record() {
 }
 
 #[test]
-fn a_run_of_failing_records_does_not_hide_the_good_ones() {
-    let mut world = started(Config::default());
-    world.send(0, Fate::Poison, 2000);
-    world.run(60 * SECOND);
-    for _ in 0..60 {
-        world.send(0, Fate::Good, 1);
-        world.run(SECOND);
+fn runs_of_failing_records_do_not_hide_the_good_ones_behind_or_between_them() {
+    for (fate, after) in [(Fate::Poison, 0), (Fate::Poison, 200), (Fate::Hangs, 0)] {
+        let mut world = started(Config {
+            timeout: SECOND,
+            ..Config::default()
+        });
+        world.send(0, fate, 1000);
+        world.send(0, Fate::Good, 300);
+        world.send(0, fate, after);
+        // One probe for each record would take over two hours.
+        assert!(
+            world.run_until(600 * SECOND, |world| world.delivered.len() == 300),
+            "{fate:?}"
+        );
     }
-    world.delivered.sort_unstable();
-    assert_eq!(world.delivered, numbers(2000..2060));
+}
+
+#[test]
+fn a_process_attempts_at_once_what_an_earlier_one_has_moved() {
+    let mut world = started(crate::simulation::generate::small_config());
+    world.send(0, Fate::Poison, 1);
+    world.send(0, Fate::Good, 8);
+    world.run(60 * SECOND);
+    world.stop(Stop::Close);
+    world.sends[0].1 = Fate::Good;
+    world.start();
+    assert!(world.oracle.reached.contains("a compaction"));
+    drain(&mut world, 1);
 }
 
 #[test]

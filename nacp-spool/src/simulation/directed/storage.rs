@@ -10,7 +10,7 @@ use crate::simulation::generate::small_config;
 use crate::simulation::world::{Fate, Server, Stop, World};
 
 /// The marker, and the reserve of [`small_config`].
-const EMPTY: usize = 8192 + (12 << 10);
+const EMPTY: usize = 8192 + (9 << 10) + 150;
 
 /// Returns a world in which records wait for a server that is away.
 fn waiting(config: Config, count: usize) -> World {
@@ -136,6 +136,53 @@ fn a_full_disk_opens_and_drains_although_every_segment_has_a_failing_record() {
 }
 
 #[test]
+fn a_full_disk_frees_segments_of_the_real_size_in_which_a_fifth_keeps_failing() {
+    let mut world = started(Config::default());
+    world.faults(|faults| faults.capacity = Some(9 << 20));
+    world.set_server(0, Server::Away);
+    while world.errors.is_empty() {
+        let fate = if world.sends.len().is_multiple_of(5) {
+            Fate::Poison
+        } else {
+            Fate::Good
+        };
+        world.offer(0, fate, 50_000);
+        world.turn();
+    }
+    world.set_server(0, Server::Up);
+    world.run(60 * SECOND);
+    world.offer(0, Fate::Good, 3 << 20);
+    world.turn();
+    assert_eq!(world.errors.len(), 1);
+}
+
+#[test]
+fn a_bad_sector_in_a_slot_or_after_the_saved_end_does_not_prevent_the_open() {
+    for (bad_byte, delivered) in [(0, 100), (4096, 100), (8192, 44), (8192 + 4096, 55)] {
+        let mut world = waiting(Config::default(), 100);
+        world.faults(|faults| faults.bad_byte = Some(bad_byte));
+        world.restart(Stop::Kill);
+        world.set_server(0, Server::Up);
+        world.run(5 * SECOND);
+        assert_eq!(world.delivered.len(), delivered);
+        world.faults(|faults| faults.bad_byte = None);
+        world.restart(Stop::Close);
+        assert_eq!(deliver(&mut world).len(), 100);
+    }
+}
+
+#[test]
+fn damage_that_a_compaction_finds_is_reported() {
+    let mut world = started(small_config());
+    world.send(0, Fate::Poison, 1);
+    world.send(0, Fate::Good, 8);
+    world.run_until(60 * SECOND, |world| world.attempts.len() == 8 + 9);
+    world.damage(0, 0);
+    world.run(2 * SECOND);
+    assert_eq!((world.status().records, world.status().damaged), (0, 1));
+}
+
+#[test]
 fn a_full_disk_frees_its_only_segment_although_one_record_fails() {
     let mut world = started(Config::default());
     world.faults(|faults| faults.capacity = Some(400 << 10));
@@ -147,8 +194,10 @@ fn a_full_disk_frees_its_only_segment_although_one_record_fails() {
         world.turn();
     }
     world.run(60 * SECOND);
-    // The marker and one new segment remain. The next send restores the reserve.
-    assert_eq!(world.medium.state().used(), 8192 + 20_480);
+    let lens = segments(&world)
+        .into_iter()
+        .map(|name| world.medium.state().len_of(&name));
+    assert_eq!(Vec::from_iter(lens), [Some(20_480)]);
     world.send(0, Fate::Good, 1);
     assert_eq!(world.errors.len(), 1);
 }
@@ -180,7 +229,7 @@ fn space_returns_as_the_spool_drains_and_a_close_leaves_no_segment() {
 }
 
 #[test]
-fn an_open_after_a_kill_reads_the_summaries_and_only_the_last_records() {
+fn an_open_after_a_kill_reads_the_summaries_and_not_the_records() {
     let mut world = started(Config::default());
     world.set_server(0, Server::Away);
     (0..200).for_each(|_| world.offer(0, Fate::Good, 100_000));
@@ -189,9 +238,9 @@ fn an_open_after_a_kill_reads_the_summaries_and_only_the_last_records() {
     world.stop(Stop::Kill);
     world.medium.state().bytes_read = 0;
     world.start();
-    // The last segment has 36 of the 200 records. The rest is the first window, the slots, and what reads take ahead.
+    // Of 200 records, it reads the first window, and what the slots and reading ahead add.
     let read = world.medium.state().bytes_read / 100_000;
-    assert_eq!((segments(&world).len(), read), (5, 55));
+    assert_eq!((segments(&world).len(), read), (5, 8));
 }
 
 #[test]

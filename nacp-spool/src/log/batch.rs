@@ -1,0 +1,52 @@
+//! What a read returns.
+
+use super::load::Load;
+use super::place::Place;
+use crate::error::StorageError;
+use crate::record::Record;
+
+/// A record that has been read from a queue.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub(crate) place: Place,
+    pub(crate) len: u32,
+    pub(crate) record: Record,
+}
+
+impl Entry {
+    pub(super) const fn new(place: Place, len: u32, record: Record) -> Self {
+        Self { place, len, record }
+    }
+}
+
+/// The result of a read.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    pub(crate) entries: Vec<Entry>,
+    /// Where the next read continues.
+    pub(crate) next: Place,
+    /// The error of a page whose records were passed over. They remain in the queue.
+    pub(crate) unreadable: Option<StorageError>,
+    room: Load,
+}
+
+impl Batch {
+    pub(super) const fn new(next: Place, room: Load) -> Self {
+        Self {
+            entries: Vec::new(),
+            next,
+            unreadable: None,
+            room,
+        }
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.room.records == 0 || self.room.bytes == 0
+    }
+
+    pub(super) fn push(&mut self, entry: Entry) {
+        let bytes = entry.len.into();
+        self.room = self.room - Load { records: 1, bytes };
+        self.entries.push(entry);
+    }
+}
