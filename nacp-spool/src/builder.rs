@@ -102,7 +102,9 @@ impl Builder {
     /// Adds the headers that a function returns to each attempt, so that a token is fresh and is never stored. They win over the
     /// call's own headers, and replace the function of its client.
     ///
-    /// Calls to one destination that start together share one result. If the function fails, panics or takes 10 s, they are retried.
+    /// The function gets the destination, and is called once a named app is online. Calls that start together share its result. If it
+    /// fails, panics or takes 10 s, they are retried. A call that is interrupted, or that waits for any app, keeps its headers for up
+    /// to its timeout, so a server must not refuse an expired token as `permanent`.
     pub fn headers_from<F: HeaderFuture>(
         mut self,
         function: impl Fn(&Destination) -> F + Send + Sync + 'static,

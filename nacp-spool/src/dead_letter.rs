@@ -25,7 +25,7 @@ pub struct DeadLetter {
     pub name: String,
     /// The argument. That of a service's method is a map of its parameters.
     pub argument: Payload,
-    /// The first 1,024 bytes of the error that it failed with.
+    /// The first 1,024 bytes of the error that it failed with, or only its size if the response had over 64 KiB.
     pub error: String,
     pub(crate) store: u64,
     pub(crate) place: Place,

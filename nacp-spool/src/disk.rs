@@ -1,8 +1,17 @@
 //! The file operations that a spool needs. The simulation has a disk of its own, which loses what was not synced.
 
 pub(crate) mod folder;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
 
 use std::io;
+
+#[cfg(unix)]
+use self::unix as platform;
+#[cfg(windows)]
+use self::windows as platform;
 
 /// One folder of files. After a power cut, any subset of the changes since the matching sync may remain.
 pub(crate) trait Disk: Send {

@@ -11,6 +11,7 @@ mod turn;
 
 use std::future::{pending, poll_fn};
 use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use nacp::NApp;
 use nacp::monitor::{LinkState, LinkWatch};
 use tokio::sync::watch;
 use tokio::task::{spawn_blocking, yield_now};
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{Sleep, sleep};
 
 pub(crate) use self::calls::Hooks;
 pub(crate) use self::handle::Handle;
@@ -36,6 +37,9 @@ use crate::error::OpenErrorKind;
 /// A spool that was just dropped, or the process that a deploy replaces, releases the lock within moments.
 const LOCK_ATTEMPTS: u32 = 100;
 const LOCK_DELAY: Duration = Duration::from_millis(20);
+
+/// One yield runs the senders on this thread. The others are for those that another thread has taken.
+const GATHERING_YIELDS: usize = 8;
 
 fn now() -> Instant {
     tokio::time::Instant::now().into_std()
@@ -55,6 +59,7 @@ pub(crate) async fn start(
         links: Some(app.watch_links()),
         reporter: Reporter::new(&app, path),
         calls: Calls::new(app, hooks),
+        timer: Box::pin(sleep(Duration::ZERO)),
         inputs: Vec::new(),
         inbox,
         state,
@@ -82,6 +87,7 @@ struct Driver {
     /// `None` once the app has terminated.
     links: Option<LinkWatch>,
     reporter: Reporter,
+    timer: Pin<Box<Sleep>>,
     /// What the next turn takes.
     inputs: Vec<Input>,
 }
@@ -100,10 +106,7 @@ impl Driver {
             let (deadline, confirmed) = (output.deadline, self.apply(output));
             let Some(next) = next else { return };
             core = next;
-            // Otherwise the first of the senders to return would get a sync to itself.
-            if confirmed > 1 {
-                yield_now().await;
-            }
+            gather(&self.inbox, confirmed).await;
             self.wait(deadline).await;
         }
     }
@@ -112,7 +115,7 @@ impl Driver {
     async fn beside_calls<F: Future + Unpin>(&mut self, mut future: F) -> F::Output {
         poll_fn(|cx| {
             self.calls.poll(cx, &mut self.inputs);
-            std::pin::Pin::new(&mut future).poll(cx)
+            Pin::new(&mut future).poll(cx)
         })
         .await
     }
@@ -127,7 +130,7 @@ impl Driver {
             match effect {
                 Effect::Settle(ticket, result) => {
                     settled += 1;
-                    drop(ticket.send(result));
+                    ticket.settle(result);
                 }
                 Effect::Call(attempt) => self.calls.push(attempt),
                 Effect::Recall(lane) => self.calls.recall(lane, &mut self.inputs),
@@ -150,23 +153,34 @@ impl Driver {
                 false => Poll::Ready(()),
             }
         });
-        let timer = async {
-            match deadline {
-                Some(deadline) => sleep_until(deadline.into()).await,
-                None => pending().await,
-            }
-        };
+        // Arming a timer can wake another thread, and most turns leave the deadline as it is.
+        if let Some(deadline) = deadline
+            .map(Into::into)
+            .filter(|at| *at != self.timer.deadline())
+        {
+            self.timer.as_mut().reset(deadline);
+        }
         let link = tokio::select! {
             biased;
             input = next_link_input(&mut self.links) => Some(input),
             () = calls => None,
             () = self.inbox.changed() => None,
-            () = timer => None,
+            () = &mut self.timer, if deadline.is_some() => None,
         };
         if matches!(link, Some(Input::Terminated)) {
             self.state.send_modify(|state| state.is_terminated = true);
         }
         self.inputs.extend(link);
+    }
+}
+
+/// Lets the senders that have just been confirmed send again. Otherwise the first to return would get a sync to itself.
+async fn gather(inbox: &Inbox, confirmed: usize) {
+    for _ in 0..GATHERING_YIELDS {
+        if confirmed < 2 || inbox.len() >= confirmed {
+            return;
+        }
+        yield_now().await;
     }
 }
 

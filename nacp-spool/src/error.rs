@@ -53,8 +53,12 @@ impl StorageError {
         matches!(self, Self::DiskFull(_))
     }
 
+    pub(crate) fn is(&self, kind: io::ErrorKind) -> bool {
+        matches!(self, Self::Io(error) if error.kind() == kind)
+    }
+
     pub(crate) fn is_not_found(&self) -> bool {
-        matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::NotFound)
+        self.is(io::ErrorKind::NotFound)
     }
 }
 

@@ -235,7 +235,8 @@ impl<T: Ticket> Lane<T> {
             return Ok(false);
         };
         let moved = (self.store).compact(&mut cx.volume, segment, cx.config.unsaved_removals());
-        moved.and(self.save(cx, space)).map(|()| true)
+        let saved = self.save(cx, space);
+        moved.and(saved).map(|()| true)
     }
 
     /// Retries or deletes those of the letters that are still here, and makes that durable. Returns their number.

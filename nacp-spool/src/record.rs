@@ -19,13 +19,18 @@ const WAS_MOVED: u8 = 16;
 
 /// The id of a spooled call, which is the same in every attempt. It displays as a UUID.
 ///
-/// Each send draws 122 bits from the operating system, so cloned and restored devices do not repeat ids.
+/// Its 122 random bits come from the operating system when the record is stored, so cloned and restored devices do not repeat ids.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(Uuid);
 
 impl CallId {
     pub(crate) const fn new(random: [u8; 16]) -> Self {
         Self(uuid::Builder::from_random_bytes(random).into_uuid())
+    }
+
+    /// Puts the id into an encoded record.
+    pub(crate) fn stamp(self, body: &mut [u8]) {
+        body[..16].copy_from_slice(self.0.as_bytes());
     }
 
     /// Reads the id from a request's headers. Returns `None` if the call was not spooled, or came through a NASDK app.

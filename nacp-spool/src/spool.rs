@@ -1,7 +1,7 @@
 //! The handle that programs use.
 
 use std::sync::Arc;
-use std::{fmt, io, vec};
+use std::{fmt, vec};
 
 use nacp::proto::{MAX_HEADERS, headers_len};
 use nacp::service::DetachedCall;
@@ -47,11 +47,11 @@ impl Spool {
         C: TryInto<DetachedCall>,
         SendError: From<C::Error>,
     {
-        let (id, to, body) = self.encode(call.try_into()?)?;
-        self.0.send(to, body).await.map(|()| id)
+        let (to, body) = self.encode(call.try_into()?)?;
+        self.0.send(to, body).await
     }
 
-    fn encode(&self, mut call: DetachedCall) -> Result<(CallId, Destination, Vec<u8>), SendError> {
+    fn encode(&self, mut call: DetachedCall) -> Result<(Destination, Vec<u8>), SendError> {
         // A handler may have copied it from the call that it serves.
         call.headers.remove(ID_HEADER);
         if headers_len(&call.headers) + ID_HEADER_BYTES > MAX_HEADERS {
@@ -63,10 +63,11 @@ impl Spool {
         } else if call.had_header_function && !self.0.has_header_function() {
             return Err(SendError::HeaderFunction);
         }
-        let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(|error| StorageError::of(io::Error::from(error)))?;
-        let (id, to) = (CallId::new(random), Destination::of(&call));
-        Ok((id, to, Record::new(id, call).encode()))
+        // The turn that stores it sets the id.
+        Ok((
+            Destination::of(&call),
+            Record::new(CallId::new([0; 16]), call).encode(),
+        ))
     }
 
     /// Returns the depth. It includes every send that has returned.

@@ -133,10 +133,11 @@ impl RequestError {
     /// Returns whether the same request would fail again: the handler's error is [permanent](crate::HandlerError::permanent), the
     /// handler cannot read the argument, or the message is too large.
     pub fn is_permanent(&self) -> bool {
-        let is_final = |rejection: &Rejection| {
-            rejection.is_of_kind(Failure::PERMANENT) || rejection.is_of_kind(Failure::BAD_ARGUMENT)
-        };
-        self.rejection().is_some_and(is_final) || self.undelivered() == Some(Undelivered::TooLarge)
+        let kind = self.rejection().and_then(|it| it.failure()?.kind);
+        matches!(
+            kind.as_deref(),
+            Some(Failure::PERMANENT | Failure::BAD_ARGUMENT)
+        ) || self.undelivered() == Some(Undelivered::TooLarge)
     }
 
     /// Returns the reason if the request ended without a response.

@@ -1,12 +1,13 @@
 //! The real disk.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
-#[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::fs::{self, File, TryLockError};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Disk;
+use super::platform::{
+    Identity, identity, is_deleted, private_folder, read_at, sync_directory, writable, write_all_at,
+};
 use crate::error::{OpenErrorKind, StorageError};
 
 /// The file whose lock excludes other writers, in every format. It is empty, because Windows does not let others read a locked file.
@@ -14,9 +15,6 @@ pub(crate) const LOCK: &str = "lock";
 
 /// A busy destination uses two files at a time.
 const OPEN_FILES: usize = 16;
-
-/// Tells a folder from what is at its path after a rename or an unmount.
-type Identity = Option<(u64, u64)>;
 
 pub(crate) struct Folder {
     /// Absolute, because the working directory may change.
@@ -44,10 +42,7 @@ impl Folder {
 
     /// Creates the folder unless something has its name. A missing parent is an error, since it may be a volume that is not mounted.
     pub(crate) fn create(path: &Path) -> Result<(), StorageError> {
-        let builder = &mut DirBuilder::new();
-        #[cfg(unix)]
-        builder.mode(0o700);
-        match builder.create(path) {
+        match private_folder().create(path) {
             Err(_) if path.exists() => Ok(()),
             created => created.map_err(StorageError::of),
         }
@@ -105,11 +100,10 @@ impl Folder {
         Some(self.files.remove(at))
     }
 
-    fn read_from(mut file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        file.seek(SeekFrom::Start(offset))?;
+    fn read_from(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() {
-            match file.read(&mut buffer[filled..]) {
+            match read_at(file, &mut buffer[filled..], offset + filled as u64) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -129,6 +123,7 @@ impl Disk for Folder {
             let len = match fs::metadata(entry.path()) {
                 Ok(metadata) => metadata.len(),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                Err(_) if entry.file_type()?.is_symlink() => continue,
                 Err(error) => return Err(error),
             };
             files.push((entry.file_name().to_string_lossy().into_owned(), len));
@@ -151,9 +146,7 @@ impl Disk for Folder {
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut file = self.file(name)?;
-        file.seek(SeekFrom::Start(offset))?;
-        file.write_all(bytes)
+        write_all_at(self.file(name)?, bytes, offset)
     }
 
     fn truncate(&mut self, name: &str, len: u64) -> io::Result<()> {
@@ -161,11 +154,11 @@ impl Disk for Folder {
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
+        let path = self.path.join(name);
         let file = self.file(name)?;
         file.sync_data()?;
         // Writes to a deleted file succeed, but no later process would find them.
-        #[cfg(unix)]
-        if file.metadata()?.nlink() == 0 {
+        if is_deleted(file, &path)? {
             let message = format!("the file `{name}` has been deleted");
             return Err(io::Error::new(io::ErrorKind::NotFound, message));
         }
@@ -179,38 +172,5 @@ impl Disk for Folder {
 
     fn sync_folder(&mut self) -> io::Result<()> {
         sync_directory(&self.path)
-    }
-}
-
-fn writable() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true);
-    #[cfg(unix)]
-    options.mode(0o600);
-    // Others may read and write, but not delete, a file that is open here.
-    #[cfg(windows)]
-    std::os::windows::fs::OpenOptionsExt::share_mode(&mut options, 3);
-    options
-}
-
-#[cfg(unix)]
-fn identity(path: &Path) -> io::Result<Identity> {
-    fs::metadata(path).map(|it| Some((it.dev(), it.ino())))
-}
-
-#[cfg(not(unix))]
-fn identity(path: &Path) -> io::Result<Identity> {
-    fs::metadata(path).map(|_| None)
-}
-
-/// Other systems cannot open a directory, and make its entries durable with their files.
-fn sync_directory(path: &Path) -> io::Result<()> {
-    if !cfg!(unix) {
-        return Ok(());
-    }
-    match File::open(path)?.sync_all() {
-        // The file system has no such operation, as with the read-only root above a mounted volume.
-        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-        synced => synced,
     }
 }

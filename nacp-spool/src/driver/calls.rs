@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use nacp::monitor::LinkState;
+use nacp::service::DetachedCall;
 use nacp::{AppId, Headers, NApp, Payload, RawRequest, RequestError, Undelivered};
 
 use super::turn::Input;
@@ -24,9 +25,11 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A server chooses the text of an error, and a dead letter stores it.
 const MAX_ERROR_BYTES: usize = 1024;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 type Computed = Result<Headers, Box<dyn Error + Send + Sync>>;
 type HeaderFunction = Arc<dyn Fn(&Destination) -> BoxFuture<'static, Computed> + Send + Sync>;
+type Prepared = Result<Headers, (Verdict, RequestError)>;
 type Classifier = Box<dyn Fn(&RequestError) -> bool + Send + Sync>;
 
 /// The user's functions.
@@ -43,7 +46,7 @@ pub(super) struct Calls {
     running: BTreeMap<u64, FuturesUnordered<Running>>,
     /// The attempts that wait for their lane's headers. They share one result, which keeps their order.
     waiting: BTreeMap<u64, Vec<Attempt>>,
-    computing: FuturesUnordered<BoxFuture<'static, (u64, Result<Headers, RequestError>)>>,
+    computing: FuturesUnordered<BoxFuture<'static, (u64, Prepared)>>,
 }
 
 impl Calls {
@@ -64,7 +67,19 @@ impl Calls {
         let lane = attempt.key.lane;
         let waiting = self.waiting.entry(lane).or_default();
         if waiting.is_empty() {
-            let headers = compute(Arc::clone(function), Destination::of(&attempt.call));
+            let (function, to) = (Arc::clone(function), Destination::of(&attempt.call));
+            let greeting = greet(&self.app, &attempt.call);
+            let headers = async move {
+                if let Some(greeting) = greeting
+                    && let Err(error) = greeting.await
+                    && error.rejection().is_none()
+                {
+                    return Err((Verdict::Unreachable, error));
+                }
+                compute(function, to)
+                    .await
+                    .map_err(|error| (Verdict::NoHeaders, error))
+            };
             (self.computing).push(headers.map(move |it| (lane, it)).boxed());
         }
         waiting.push(attempt);
@@ -102,7 +117,7 @@ impl Calls {
             for attempt in self.waiting.remove(&lane).unwrap_or_default() {
                 match &headers {
                     Ok(headers) => self.start(attempt, headers),
-                    Err(error) => inputs.push(outcome(attempt.key, Verdict::NoHeaders, error)),
+                    Err((verdict, error)) => inputs.push(outcome(attempt.key, *verdict, error)),
                 }
             }
         }
@@ -123,7 +138,12 @@ impl Calls {
 }
 
 fn outcome(key: AttemptKey, verdict: Verdict, error: &RequestError) -> Input {
-    let text = error.to_string();
+    let size = error.rejection().map_or(0, |it| it.payload.as_cbor().len());
+    // Formatting copies all of it several times, on the task that every destination shares.
+    let text = match size > MAX_RESPONSE_BYTES {
+        true => format!("failed with a response of {size} bytes"),
+        false => error.to_string(),
+    };
     let error = Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].into());
     Input::Outcome(Outcome {
         key,
@@ -135,10 +155,7 @@ fn outcome(key: AttemptKey, verdict: Verdict, error: &RequestError) -> Input {
 fn judge(app: &NApp, hooks: &Hooks, to: Option<AppId>, error: &RequestError) -> Verdict {
     use Undelivered::{NoRoute, Terminated, Unreachable};
     let accepts = |ask: &Classifier| catch_unwind(AssertUnwindSafe(|| ask(error))).unwrap_or(false);
-    let is_away = |to| {
-        app.link(&to)
-            .is_none_or(|link| link.state != LinkState::Online)
-    };
+
     if matches!(
         error.undelivered(),
         Some(NoRoute | Unreachable | Terminated)
@@ -146,7 +163,7 @@ fn judge(app: &NApp, hooks: &Hooks, to: Option<AppId>, error: &RequestError) -> 
         Verdict::Unreachable
     } else if error.is_permanent() {
         Verdict::Dead
-    } else if error.rejection().is_none() && to.is_some_and(is_away) {
+    } else if error.rejection().is_none() && to.is_some_and(|to| is_away(app, &to)) {
         Verdict::Interrupted
     } else if hooks.is_final.as_ref().is_some_and(accepts) {
         Verdict::Dead
@@ -155,6 +172,21 @@ fn judge(app: &NApp, hooks: &Hooks, to: Option<AppId>, error: &RequestError) -> 
     } else {
         Verdict::Unanswered
     }
+}
+
+fn is_away(app: &NApp, to: &AppId) -> bool {
+    app.link(to)
+        .is_none_or(|link| link.state != LinkState::Online)
+}
+
+/// Returns a request that waits in the call's place while its app is away, so that no token expires meanwhile.
+///
+/// To wait for the link would not do, since only a request creates one to an app behind a gateway.
+fn greet(app: &NApp, call: &DetachedCall) -> Option<RawRequest> {
+    let to = call.to.as_ref().filter(|to| is_away(app, to))?;
+    let mut greeting = DetachedCall::new(Some(to.clone()), "NApp.introduce", Payload::empty());
+    greeting.timeout = call.timeout;
+    Some(app.request_detached(greeting))
 }
 
 async fn compute(function: HeaderFunction, to: Destination) -> Result<Headers, RequestError> {

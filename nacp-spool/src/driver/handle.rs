@@ -6,10 +6,10 @@ use std::time::Instant;
 use nacp::{AppId, NApp};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-use super::turn::{Confirmation, Input, Question};
+use super::turn::{Input, Question, Receipt};
 use crate::engine::Engine;
 use crate::error::{SendError, SpoolError, StorageError};
-use crate::record::Destination;
+use crate::record::{CallId, Destination};
 use crate::status::Status;
 
 /// Bounds the questions that a stalled disk lets pile up, including the cancelled ones.
@@ -70,7 +70,7 @@ impl Handle {
     }
 
     /// Queues the record at the first poll, without a wait that could reorder concurrent sends.
-    pub(crate) async fn send(&self, to: Destination, body: Vec<u8>) -> Result<(), SendError> {
+    pub(crate) async fn send(&self, to: Destination, body: Vec<u8>) -> Result<CallId, SendError> {
         let (ticket, confirmation) = oneshot::channel();
         self.inbox.push(Input::Send(to, body, ticket));
         let mut waiting = Waiting {
@@ -84,9 +84,7 @@ impl Handle {
 
     pub(crate) async fn ask<R: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Engine<Confirmation>, Instant) -> Result<R, StorageError>
-        + Send
-        + 'static,
+        work: impl FnOnce(&mut Engine<Receipt>, Instant) -> Result<R, StorageError> + Send + 'static,
     ) -> Result<R, SpoolError> {
         let permit = Arc::clone(&self.questions).acquire_owned().await;
         let (sender, answer) = oneshot::channel();
@@ -115,7 +113,7 @@ impl Drop for Handle {
 
 /// A send that is cancelled starts a turn, since a smaller one behind it may fit.
 struct Waiting<'a> {
-    confirmation: oneshot::Receiver<Result<(), SendError>>,
+    confirmation: oneshot::Receiver<Result<CallId, SendError>>,
     inbox: &'a Inbox,
 }
 
@@ -161,6 +159,10 @@ impl Inbox {
         inputs.push(input);
         drop(queue);
         self.changed.notify_one();
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.lock().inputs.len()
     }
 
     pub(super) fn close(&self) {

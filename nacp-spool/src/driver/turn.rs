@@ -1,8 +1,8 @@
 //! The part of the driver that blocks on the disk.
 
+use std::iter;
 use std::path::Path;
 use std::time::Instant;
-use std::{io, iter};
 
 use nacp::AppId;
 use tokio::sync::oneshot;
@@ -14,19 +14,27 @@ use crate::effect::{Effect, Outcome, Ticket};
 use crate::engine::Engine;
 use crate::error::{OpenErrorKind, SendError, StorageError};
 use crate::log::check_format;
-use crate::record::Destination;
+use crate::record::{CallId, Destination};
 use crate::status::Status;
 
-pub(crate) type Confirmation = oneshot::Sender<Result<(), SendError>>;
+pub(super) type Confirmation = oneshot::Sender<Result<CallId, SendError>>;
 
-impl Ticket for Confirmation {
+pub(crate) struct Receipt(CallId, Confirmation);
+
+impl Receipt {
+    pub(super) fn settle(self, result: Result<(), SendError>) {
+        drop(self.1.send(result.map(|()| self.0)));
+    }
+}
+
+impl Ticket for Receipt {
     fn is_cancelled(&self) -> bool {
-        self.is_closed()
+        self.1.is_closed()
     }
 }
 
 /// Works on the engine, and returns what delivers its result once the status shows it.
-pub(super) type Question = Box<dyn FnOnce(&mut Engine<Confirmation>, Instant) -> Reply + Send>;
+pub(super) type Question = Box<dyn FnOnce(&mut Engine<Receipt>, Instant) -> Reply + Send>;
 pub(super) type Reply = Box<dyn FnOnce() + Send>;
 
 pub(super) enum Input {
@@ -39,7 +47,7 @@ pub(super) enum Input {
 }
 
 pub(super) struct Output {
-    pub(super) effects: Vec<Effect<Confirmation>>,
+    pub(super) effects: Vec<Effect<Receipt>>,
     pub(super) replies: Vec<Reply>,
     pub(super) status: Status,
     pub(super) deadline: Option<Instant>,
@@ -48,7 +56,7 @@ pub(super) struct Output {
 
 /// The engine, which is closed when this is dropped.
 pub(super) struct Core {
-    engine: Engine<Confirmation>,
+    engine: Engine<Receipt>,
     is_closed: bool,
 }
 
@@ -63,7 +71,7 @@ impl Core {
         // Before the lock file is created in what may be somebody else's folder.
         check_format(&folder.list().map_err(StorageError::of)?)?;
         folder.lock()?;
-        let seed = getrandom::u64().map_err(|error| StorageError::of(io::Error::from(error)))?;
+        let seed = getrandom::u64().map_err(|error| StorageError::of(error.into()))?;
         Ok(Box::new(Self {
             engine: Engine::open(now, Box::new(folder), config, seed)?,
             is_closed: false,
@@ -82,9 +90,18 @@ impl Core {
         is_closing: bool,
     ) -> (Option<Box<Self>>, Output) {
         let (engine, mut replies) = (&mut self.engine, Vec::new());
+        let mut ids = draw_ids(&inputs).map(Vec::into_iter);
         for input in inputs {
             match input {
-                Input::Send(to, body, ticket) => engine.handle_send(now, to, body, ticket),
+                Input::Send(to, mut body, sender) => match ids.as_mut().map(Iterator::next) {
+                    Ok(Some(random)) => {
+                        let id = CallId::new(random);
+                        id.stamp(&mut body);
+                        engine.handle_send(now, to, body, Receipt(id, sender));
+                    }
+                    Ok(None) => {}
+                    Err(error) => drop(sender.send(Err(error.clone().into()))),
+                },
                 Input::Ask(question) => replies.push(question(engine, now)),
                 Input::Outcome(outcome) => engine.handle_outcome(now, outcome),
                 Input::Online(app, is_gateway) => engine.handle_online(&app, is_gateway),
@@ -105,6 +122,14 @@ impl Core {
         self.is_closed = is_closing;
         ((!is_closing).then_some(self), output)
     }
+}
+
+/// Asks the system once for all sends of a turn. Nothing is kept for later, since a snapshot of a running machine would clone it.
+fn draw_ids(inputs: &[Input]) -> Result<Vec<[u8; 16]>, StorageError> {
+    let sends = inputs.iter().filter(|it| matches!(it, Input::Send(..)));
+    let mut ids = vec![[0; 16]; sends.count()];
+    getrandom::fill(ids.as_flattened_mut()).map_err(|error| StorageError::of(error.into()))?;
+    Ok(ids)
 }
 
 /// A `main` that returns drops the task. Without this, the next start would repeat the last second's calls.

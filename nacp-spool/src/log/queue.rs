@@ -231,7 +231,7 @@ impl Queue {
             };
             stays | step.map_err(|error| result = Err(error)).is_err()
         });
-        result.and(volume.sync_removals())
+        volume.sync_removals().and(result)
     }
 
     /// Makes the next save record where the queue ends.

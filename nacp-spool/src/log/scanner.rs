@@ -1,5 +1,6 @@
 //! Walks through the frames of a segment, and finds the next intact one after damage.
 
+use std::io::ErrorKind;
 use std::ops::Range;
 
 use super::frame::{HEAD_BYTES, Head};
@@ -107,6 +108,11 @@ impl<'a> Scanner<'a> {
         match sectors::read(self.disk, self.name, offset.into(), &mut self.buffer) {
             Ok(unreadable) => self.unreadable = unreadable.or_else(|| self.unreadable.take()),
             Err(error) if error.is_not_found() => self.buffer.clear(),
+            // This concerns one file, and may last. A lack of descriptors or memory would concern the next file too.
+            Err(error) if error.is(ErrorKind::PermissionDenied) => {
+                self.buffer.clear();
+                self.unreadable = Some(error);
+            }
             Err(error) => return Err(error),
         }
         Ok(0..self.buffer.len())

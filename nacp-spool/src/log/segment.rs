@@ -99,7 +99,8 @@ impl Segment {
             }
         }
         this.unread_end = scanner.unreadable().cloned();
-        let is_torn = scanner.has_skipped_data() && this.unread_end.is_none();
+        let is_cut = this.allocated < SLOTS_BYTES;
+        let is_torn = (is_cut || scanner.has_skipped_data()) && this.unread_end.is_none();
 
         this.is_open &= !is_torn
             && this.unread_end.is_none()

@@ -44,6 +44,8 @@ pub(super) struct Faults {
     pub(super) failing_reads: u32,
     /// A byte of every file, which no read can cross.
     pub(super) bad_byte: Option<usize>,
+    /// A file that may not be read.
+    pub(super) forbidden: Option<String>,
 }
 
 #[derive(Clone, Default)]
@@ -229,7 +231,9 @@ impl Disk for Medium {
         let (mut state, start) = (self.state(), offset as usize);
         let wanted = start..start + buffer.len();
         let is_bad = state.faults.bad_byte.is_some_and(|at| wanted.contains(&at));
-        if is_bad || takes(&mut state.faults.failing_reads) {
+        if state.faults.forbidden.as_deref() == Some(name) {
+            return Err(ErrorKind::PermissionDenied.into());
+        } else if is_bad || takes(&mut state.faults.failing_reads) {
             return Err(io::Error::other("the read has failed"));
         }
         state.bytes_read += buffer.len();

@@ -144,7 +144,8 @@ impl World {
     pub(super) fn faults(&mut self, change: impl FnOnce(&mut Faults)) {
         let faults = &mut self.medium.state().faults;
         change(faults);
-        self.oracle.has_had_read_fault |= faults.failing_reads > 0 || faults.bad_byte.is_some();
+        self.oracle.has_had_read_fault |=
+            faults.failing_reads > 0 || faults.forbidden.is_some() || faults.bad_byte.is_some();
         self.oracle.has_had_disk_fault |= faults.capacity.is_some()
             || faults.is_read_only
             || faults.failing_syncs + faults.failing_writes > 0;

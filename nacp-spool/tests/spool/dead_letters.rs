@@ -80,6 +80,20 @@ async fn a_permanent_error_a_bad_argument_and_an_oversized_message_are_dead_lett
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_huge_error_is_named_by_its_size() {
+    let site = Site::new().await;
+    let (_server, spool) = (site.serve().await, site.open().await);
+    site.table
+        .fail_with(Some(HandlerError::permanent("x".repeat(100_000))));
+    site.report(&spool, [1]).await;
+    drain(&spool).await;
+    assert_eq!(
+        list(&spool).await[0].error,
+        "failed with a response of 100027 bytes"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_classifier_can_match_a_typed_error_and_its_panic_is_a_retry() {
     let site = Site::new().await;
     let is_final = |error: &RequestError| match CallError::from(error.clone()) {

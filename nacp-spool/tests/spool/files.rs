@@ -122,6 +122,15 @@ async fn options_out_of_range_are_refused_before_anything_is_created() {
 
 #[cfg(unix)]
 #[tokio::test(start_paused = true)]
+async fn a_stray_link_that_leads_nowhere_is_ignored() {
+    let site = Site::new().await;
+    site.report(&site.open().await, [1]).await;
+    std::os::unix::fs::symlink("loop", site.path.join("loop")).unwrap();
+    assert_eq!(site.open().await.status().records, 1);
+}
+
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
 async fn the_folder_and_its_files_are_private() {
     use std::os::unix::fs::PermissionsExt as _;
     let site = Site::new().await;

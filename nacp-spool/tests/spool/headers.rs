@@ -63,6 +63,40 @@ async fn a_clients_function_needs_one_at_the_spool_and_no_token_is_stored() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_token_is_fetched_only_once_the_server_is_back() {
+    for is_behind_gateway in [false, true] {
+        let site = Site::new().await;
+        let start = tokio::time::Instant::now();
+        let token = move || [("issued", start.elapsed().as_secs().to_string())];
+        let spool = site
+            .builder()
+            .headers_from(move |_| async move { anyhow::Ok(token()) });
+        let spool = spool.open().await.unwrap();
+        site.report(&spool, 0..3).await;
+        sleep(100 * SECOND).await;
+        let _apps = if is_behind_gateway {
+            let gateway = site.server("gateway").gateway().listen("here");
+            let (gateway, server) = (
+                gateway.start().await,
+                site.server("control").start().await.unwrap(),
+            );
+            server.connect("here").await.unwrap();
+            vec![gateway.unwrap(), server]
+        } else {
+            vec![site.serve().await]
+        };
+        drain(&spool).await;
+        assert_eq!(site.table.readings(), [0, 1, 2]);
+        assert!(
+            site.table
+                .headers()
+                .iter()
+                .all(|headers| headers["issued"] == token()[0].1)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_function_that_fails_panics_hangs_or_is_slow_keeps_the_order() {
     let site = Site::new().await;
     let calls = Arc::new(AtomicU32::new(0));

@@ -334,6 +334,30 @@ fn a_truncated_segment_costs_only_its_missing_records() {
 }
 
 #[test]
+fn a_segment_that_has_been_emptied_is_reported() {
+    let mut world = waiting(small_config(), 24);
+    world.stop(Stop::Close);
+    let name = segments(&world).remove(1);
+    world.medium.state().corrupt(&name, Vec::clear);
+    (8..16).for_each(|number| world.oracle.damage(number));
+    world.notices.clear();
+    world.start();
+    assert!(matches!(world.notices[..], [Notice::Torn(1)]));
+}
+
+#[test]
+fn a_file_that_may_not_be_opened_holds_only_its_own_records() {
+    let mut world = waiting(small_config(), 24);
+    let name = segments(&world).remove(1);
+    world.faults(|faults| faults.forbidden = Some(name));
+    world.set_server(0, Server::Up);
+    world.run(SECOND);
+    assert_eq!(world.delivered, [numbers(0..8), numbers(16..24)].concat());
+    world.faults(|faults| faults.forbidden = None);
+    assert_eq!(deliver(&mut world).len(), 24);
+}
+
+#[test]
 fn a_segment_without_its_slots_loses_nothing() {
     let mut world = waiting(Config::default(), 5);
     world.stop(Stop::Close);

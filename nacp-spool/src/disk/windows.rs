@@ -1,0 +1,48 @@
+//! What the real disk needs of Windows.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::os::windows::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+/// `FILE_SHARE_READ | FILE_SHARE_WRITE`. So nobody can delete a file that is open here, or rename its folder.
+const SHARED_EXCEPT_DELETION: u32 = 3;
+
+/// Whether there is a folder at the path.
+pub(super) type Identity = bool;
+
+pub(super) fn identity(path: &Path) -> io::Result<Identity> {
+    fs::metadata(path).map(|it| it.is_dir())
+}
+
+/// The folder inherits its parent's access list.
+pub(super) fn private_folder() -> DirBuilder {
+    DirBuilder::new()
+}
+
+pub(super) fn writable() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options
+        .read(true)
+        .write(true)
+        .share_mode(SHARED_EXCEPT_DELETION);
+    options
+}
+
+pub(super) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    file.seek_read(buffer, offset)
+}
+
+pub(super) fn write_all_at(mut file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    file.seek(SeekFrom::Start(offset))?;
+    file.write_all(bytes)
+}
+
+pub(super) const fn is_deleted(_: &File, _: &Path) -> io::Result<bool> {
+    Ok(false)
+}
+
+/// A directory cannot be synced. NTFS logs its changes, and a file's sync writes that log.
+pub(super) const fn sync_directory(_: &Path) -> io::Result<()> {
+    Ok(())
+}
