@@ -12,6 +12,8 @@ use markdown::{pages, root};
 /// The start of a command, the file that runs it (possibly with other sizes or filters), and the text there that does so.
 #[rustfmt::skip]
 const RUNNERS: &[(&str, &str, &str)] = &[
+    (".ci/release fleet_chaos", ".ci/release", "step_fleet_chaos"),
+    ("benches/peers/measure ", ".ci/release", "benches/peers/measure --rounds"),
     ("cargo add ", ".ci/standalone", "/^cargo add /"),
     ("cargo bench -p ", ".ci/release", "cargo bench --workspace"),
     ("cargo fuzz cmin ", ".ci/release", "cargo fuzz cmin"),
