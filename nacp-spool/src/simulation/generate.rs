@@ -188,6 +188,7 @@ fn damage_slot(world: &mut World) {
         bytes.get_mut(at).into_iter().for_each(|it| *it ^= 1)
     });
     world.oracle.has_had_disk_fault = true;
+    world.has_hidden_records = true;
 }
 
 /// Runs one seed, and returns the situations that it has reached.
@@ -226,7 +227,7 @@ pub(super) fn run(seed: u64, traces: bool) -> BTreeSet<&'static str> {
     }
     world.medium.state().fatal_operation = None;
     world.faults(|faults| *faults = Faults::default());
-    // What a bad sector has hidden from an open stays hidden until the next.
+    // Only the next open finds those records.
     if !world.is_running() || world.has_hidden_records {
         world.restart(Stop::Kill);
     }

@@ -83,7 +83,7 @@ pub(super) struct World {
     backlog: Vec<(AttemptKey, usize)>,
     /// When each crashed server returns.
     restarts: BTreeMap<usize, Duration>,
-    /// Whether the last open has met a read error.
+    /// Whether the files may hold records that the engine does not know, after a read error at the open or damage to a slot.
     pub(super) has_hidden_records: bool,
     /// What has happened, for the directed tests.
     pub(super) attempts: Vec<(Duration, usize)>,
@@ -441,12 +441,11 @@ impl World {
     }
 
     fn respond(&mut self) {
-        while let Some(entry) = self
-            .responses
-            .first_entry()
-            .filter(|it| it.key().0 <= self.now)
-        {
-            let ((_, key), (number, verdict)) = entry.remove_entry();
+        let due = self.responses.extract_if(.., |(at, _), _| *at <= self.now);
+        let mut due = Vec::from_iter(due);
+        // A dead letter takes effect once it is stored, which is after the other outcomes of its turn.
+        due.sort_by_key(|(_, (_, verdict))| *verdict == Verdict::Dead);
+        for ((_, key), (number, verdict)) in due {
             self.oracle.finish(number, verdict);
             self.backlog.retain(|(other, _)| *other != key);
             self.delivered
