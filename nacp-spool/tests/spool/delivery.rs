@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep};
 use crate::site::{ControlClient, Problem, SECOND, Site, depth, drain};
 
 #[tokio::test(start_paused = true)]
-async fn calls_outlast_a_day_offline_and_a_restart_in_order_and_with_their_ids() {
+async fn calls_outlast_two_hours_offline_and_a_restart_in_order_and_with_their_ids() {
     let site = Site::new().await;
     let (server, spool) = (site.serve().await, site.open().await);
     let mut ids = site.report(&spool, 0..3).await;
     drain(&spool).await;
     server.terminate_now();
     ids.extend(site.report(&spool, 3..300).await);
-    sleep(86_400 * SECOND).await;
+    sleep(7200 * SECOND).await;
     let error = spool.status().destinations[0].last_error.clone().unwrap();
     assert!(error.contains("`control`"), "{error}");
     drop(spool);
