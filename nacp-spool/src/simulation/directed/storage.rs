@@ -85,6 +85,49 @@ fn with_an_interval_a_failed_sync_is_repaired_before_the_next_send() {
 }
 
 #[test]
+fn with_an_interval_a_sync_that_fails_in_a_save_is_repaired_too() {
+    let mut world = started(Config {
+        sync_interval: Some(3 * SECOND),
+        ..Config::default()
+    });
+    world.send(0, Fate::Good, 1);
+    world.run(world.latency);
+    world.set_server(0, Server::Away);
+    (0..9).for_each(|_| world.send(0, Fate::Good, 1));
+    world.faults(|faults| faults.failing_syncs = 1);
+    world.run(5 * SECOND);
+    world.restart(Stop::PowerCut);
+    assert_eq!(deliver(&mut world), numbers(0..10));
+}
+
+#[test]
+fn a_record_stays_until_its_dead_letter_is_stored() {
+    let mut world = started(Config::default());
+    let depth = |world: &World| (world.status().records, world.status().dead_letters);
+    world.send(0, Fate::Permanent, 1);
+    world.faults(|faults| faults.is_read_only = true);
+    world.run(SECOND);
+    assert_eq!(depth(&world), (1, 0));
+    world.faults(|faults| faults.is_read_only = false);
+    world.run(SECOND);
+    assert_eq!(depth(&world), (0, 1));
+}
+
+#[test]
+fn an_open_makes_the_deletions_of_a_killed_process_durable() {
+    let mut world = started(Config::default());
+    world.send(0, Fate::Good, 5);
+    drain(&mut world, 1);
+    // The close deletes the segment, and dies in the folder's sync.
+    let fatal = world.medium.state().operations + 1;
+    world.medium.state().fatal_operation = Some(fatal);
+    world.restart(Stop::Close);
+    world.stop(Stop::Kill);
+    world.medium.state().cut_power(|| false);
+    assert_eq!(segments(&world), [""; 0]);
+}
+
+#[test]
 fn a_failed_sync_fails_only_its_own_sends() {
     let mut world = waiting(Config::default(), 2);
     world.faults(|faults| faults.failing_syncs = 1);
