@@ -35,7 +35,7 @@ const DIALLING: &[&[&str]] = &[
     &["bench", "rtt", "TARGET"],
 ];
 
-const NO_DIAL: [&str; 12] = [
+const NO_DIAL: [&str; 13] = [
     // It retries instead of failing.
     "work",
     "demo",
@@ -47,6 +47,7 @@ const NO_DIAL: [&str; 12] = [
     "proxy",
     "explain",
     "keys",
+    "spool",
     "completions",
     "man",
 ];
