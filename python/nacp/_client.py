@@ -93,11 +93,16 @@ def work(
         service.start().wait()
         if connection := service.serve(None):
             connection.wait(connecting(limit))
+        service.stay_connected()
+        return Worker(service)
     except BaseException:
-        service.stop()
+        try:
+            if service.is_serving:
+                with contextlib.suppress(Closed):
+                    service.drain().wait()
+        finally:
+            service.stop()
         raise
-    service.stay_connected()
-    return Worker(service)
 
 
 def connecting(limit: float) -> Limit:

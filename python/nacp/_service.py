@@ -122,6 +122,11 @@ class Service:
             return self.core.connect(self._target, False, self._options.get("forever", False))
         return None
 
+    @property
+    def is_serving(self) -> bool:
+        """Whether jobs may have begun, which they can before the first connection is reported. Only a drain hands them back."""
+        return self._loop is not None
+
     def _watchdog(self, runner: str, slots: int, loop: Loop | None) -> Watchdog:
         watchdog = Watchdog(self._limits.kill_after, slots, self._fail, loop)
         if any(it.is_job and self._runner(it) == runner for it in self._offers):

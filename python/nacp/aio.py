@@ -103,11 +103,17 @@ def work(
             await service.start()
             if connection := service.serve(asyncio.get_running_loop()):
                 await connection.wait_async(connecting(limit))
-        except BaseException:
-            service.stop()
+            service.stay_connected()
+            return Worker(service)
+        except BaseException as error:
+            try:
+                # A coroutine that is being closed must not wait.
+                if service.is_serving and not isinstance(error, GeneratorExit):
+                    with contextlib.suppress(Closed):
+                        await service.drain()
+            finally:
+                service.stop()
             raise
-        service.stay_connected()
-        return Worker(service)
 
     return Starting(start)
 

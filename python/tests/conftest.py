@@ -42,6 +42,11 @@ def ends(hub, key):
     return [attempt.end for attempt in record(hub, key).attempts]
 
 
+def await_departures(hub):
+    """A hub can offer a job again to a worker that drains, and takes that back only after it has answered the farewell."""
+    until(lambda: all(link.state != "online" for link in hub.links()))
+
+
 class Farm:
     """Starts processes in a temporary folder, and kills them after the test."""
 

@@ -7,7 +7,7 @@ import sys
 from dataclasses import dataclass
 
 import pytest
-from conftest import PATIENCE, ends, record
+from conftest import PATIENCE, await_departures, ends, record
 from own_module import write_module
 
 import nacp
@@ -142,6 +142,7 @@ def test_a_returned_coroutine_runs_in_the_programs_loop_and_is_handed_over_when_
         return worker
 
     assert nacp.Worker(asyncio.run(main())._service).wait(PATIENCE)
+    await_departures(hub)
     assert (record(hub, "k").stage, set(ends(hub, "k"))) == ("queued", {"handed-over"})
 
 

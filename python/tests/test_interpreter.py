@@ -26,7 +26,9 @@ CALLS = int(os.environ.get("NACP_CALLS", "6400"))
         ("worker.wait()", "threading.Condition.wait"),
         ("nacp.connect(frozen)", "wait_in_slices"),
         ("nacp.connect(frozen, keep_trying=True)", "wait_in_slices"),
-        ("asyncio.run(result())", "selectors.DefaultSelector.select"),
+        ("nacp.work(app, frozen)", "wait_in_slices"),
+        ("asyncio.run(awake(nacp.aio.Job(job._core).result()))", "selectors.DefaultSelector.select"),
+        ("asyncio.run(awake(nacp.aio.work(app, frozen)))", "selectors.DefaultSelector.select"),
     ],
 )
 def test_ctrl_c_ends_a_wait_at_once_and_the_job_continues(hub, farm, wait, inside):
@@ -54,8 +56,10 @@ def interrupt():
     while True:
         time.sleep(0.01)
         delay += 0.01
-async def result():
-    await nacp.aio.Job(job._core).result()
+async def awake(waiting):
+    # Unless a loop handles some signal, it has no wakeup socket, and sleeps through a Ctrl-C that just precedes its wait.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)
+    await waiting
 try:
     with nacp.connect(sys.argv[1]) as hub:
         job, events, worker = hub.run("echo", key="k"), hub.subscribe("a"), nacp.work(app, sys.argv[1])

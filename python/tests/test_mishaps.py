@@ -7,7 +7,7 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-from conftest import PATIENCE, ends, record, until
+from conftest import PATIENCE, await_departures, ends, record, until
 
 import nacp
 from nacp import _signals
@@ -42,6 +42,7 @@ def test_a_signal_that_ends_a_handlers_child_first_costs_the_job_nothing(hub, fa
     assert worker.stdout.readline() == "waiting\n"
     worker.terminate()
     assert worker.wait(PATIENCE) == 0
+    await_departures(hub)
     assert (record(hub, "k").stage, ends(hub, "k")) == ("queued", ["handed-over"])
 
 
@@ -75,7 +76,9 @@ def test_a_module_that_breaks_ends_the_worker_and_fails_no_other_job(hub, farm):
     hub.run("crashes", "exit", key="crash")
     until(lambda: record(hub, "crash").stage == "failed")
     hub.run("echo", key="k")
-    assert (worker.wait(PATIENCE), record(hub, "k").stage) == (2, "queued")
+    assert worker.wait(PATIENCE) == 2
+    await_departures(hub)
+    assert record(hub, "k").stage == "queued"
 
 
 def test_an_exit_in_a_subtask_fails_only_its_job(hub, farm):
@@ -127,9 +130,10 @@ def test_a_handlers_child_can_be_terminated_at_once(hub, farm, mode):
     assert [hub.run("terminates").result(PATIENCE) for _ in range(5)] == [-15] * 5
 
 
-def test_ctrl_c_hands_over_the_jobs_of_an_event_loop(hub, farm):
-    code = """
+INTERRUPTIBLE = """
 import asyncio, signal, sys, nacp
+from nacp._service import Service
+from nacp._waiting import Operation
 # A shell starts a background command with this signal ignored.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 app = nacp.App()
@@ -139,19 +143,69 @@ async def echo(ctx):
     ctx.progress("started")
     await asyncio.Event().wait()
 
+def blocking():
+    with nacp.work(app, sys.argv[1]) as worker:
+        worker.wait()
+
 async def main():
+    # Unless a loop handles some signal, it has no wakeup socket, and sleeps through a Ctrl-C that just precedes its wait.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)
     async with nacp.aio.work(app, sys.argv[1]) as worker:
         await worker.wait()
 
-asyncio.run(main())
+def endless(service):
+    return Operation(service.core.node.offered("nothing"), print)
 """
+
+# The hub has accepted the worker, but `work` has yet to learn that.
+CONNECTING = """
+serve, connections = Service.serve, []
+Service.serve = lambda self, loop: connections.append(serve(self, loop)) or endless(self)
+"""
+RETURNING = "Service.stay_connected = lambda self: endless(self).wait()"
+
+
+def test_ctrl_c_hands_over_the_jobs_of_an_event_loop(hub, farm):
     job = hub.run("echo", key="k")
     for _ in range(3):
-        worker = farm.python(code, hub.target, stderr=subprocess.DEVNULL)
+        worker = farm.python(f"{INTERRUPTIBLE}\nasyncio.run(main())", hub.target, stderr=subprocess.DEVNULL)
         next(iter(job))
         worker.send_signal(signal.SIGINT)
         worker.wait(PATIENCE)
+        await_departures(hub)
         assert (record(hub, "k").stage, set(ends(hub, "k"))) == ("queued", {"handed-over"})
+
+
+@pytest.mark.parametrize(
+    ("patch", "run"),
+    [(CONNECTING, "asyncio.run(main())"), (CONNECTING, "blocking()"), (RETURNING, "blocking()")],
+    ids=["asyncio", "blocking", "blocking-connected"],
+)
+def test_ctrl_c_hands_over_a_job_that_began_before_work_had_returned(hub, farm, patch, run):
+    worker = farm.python(f"{INTERRUPTIBLE}\n{patch}\n{run}", hub.target, stderr=subprocess.DEVNULL)
+    next(iter(hub.run("echo", key="k")))
+    worker.send_signal(signal.SIGINT)
+    assert worker.wait(PATIENCE) == -signal.SIGINT
+    await_departures(hub)
+    assert (record(hub, "k").stage, ends(hub, "k")) == ("queued", ["handed-over"])
+
+
+def test_a_start_that_times_out_hands_over_a_job_that_has_begun(hub, farm):
+    expire = """
+def connecting(limit):
+    while not pathlib.Path("expired").exists():
+        yield 0.01
+    raise nacp.Timeout("too late", "unreachable")
+import pathlib
+nacp.aio.connecting = connecting
+asyncio.run(main())
+"""
+    worker = farm.python(INTERRUPTIBLE + CONNECTING + expire, hub.target, stderr=subprocess.PIPE)
+    next(iter(hub.run("echo", key="k")))
+    (farm.folder / "expired").touch()
+    assert worker.communicate(timeout=PATIENCE)[1].endswith("Timeout: too late\n")
+    await_departures(hub)
+    assert (record(hub, "k").stage, ends(hub, "k")) == ("queued", ["handed-over"])
 
 
 def test_a_process_that_gevent_has_patched_is_refused_instead_of_hanging(hub, farm):
