@@ -1,8 +1,9 @@
 use std::env;
 
 use anyhow::Context as _;
-use nacp::NApp;
 use nacp::connection::Tls;
+use nacp::service::Client;
+use nacp::{HandlerError, NApp};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -13,20 +14,11 @@ async fn main() -> anyhow::Result<()> {
         .await?;
     phone.connect(gateway).await?;
 
-    let mut readings = phone.subscribe("thermostat", "temperature:*").await?;
-    let mut shown = None;
-    while let Some(reading) = readings.next().await {
-        let degrees: u32 = reading.decode()?;
-        // The thermostat repeats its reading until the new setting arrives.
-        if shown.replace(degrees) == Some(degrees) {
-            continue;
-        }
-        println!("{}: {degrees} °C", reading.name);
-        if degrees == 21 {
-            break;
-        }
-        phone.request::<()>("thermostat", "set", &21).await?;
-    }
+    let thermostat = Client::new(&phone, "thermostat");
+    let mut temperature = thermostat.watch::<u32, HandlerError>("temperature", &());
+    println!("temperature: {} °C", temperature.recv().await?);
+    phone.request::<()>("thermostat", "set", &21).await?;
+    println!("temperature: {} °C", temperature.recv().await?);
     phone.terminate().await;
     Ok(())
 }

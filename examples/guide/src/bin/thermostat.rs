@@ -1,32 +1,33 @@
 use std::env;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::connection::Tls;
-use nacp::{AppId, HandlerError, NApp};
-use tokio::time::sleep;
+use nacp::stream::watched;
+use nacp::{AppId, HandlerError, JobContext, NApp};
+use tokio::sync::watch;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let gateway = env::args().nth(1).context("missing GATEWAY")?;
-    let degrees = Arc::new(AtomicU32::new(18));
-    let set = async |degrees: Arc<AtomicU32>, target: u32| {
-        degrees.store(target, Relaxed);
+    let degrees = watch::Sender::new(18_u32);
+    let set = async |degrees: watch::Sender<u32>, target: u32| {
+        degrees.send_replace(target);
         Ok::<_, HandlerError>(())
+    };
+    let follow = async |degrees: watch::Sender<u32>, _: JobContext, (): ()| {
+        Ok::<_, HandlerError>(degrees.subscribe())
     };
     let thermostat = NApp::builder("thermostat")
         .tls(Tls::from_folder(".", "thermostat"))
-        .ability("set", (Arc::clone(&degrees), set))
+        .ability("set", (degrees.clone(), set))
+        .job("temperature", watched((degrees, follow)))
         .start()
         .await?;
     thermostat.connect(gateway).forever()?;
     thermostat.wait_online(&AppId::new("gateway")?).await?;
     println!("thermostat is connected");
 
-    loop {
-        thermostat.emit("temperature:kitchen", &degrees.load(Relaxed))?;
-        sleep(Duration::from_millis(500)).await;
-    }
+    tokio::signal::ctrl_c().await?;
+    thermostat.terminate().await;
+    Ok(())
 }
