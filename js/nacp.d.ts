@@ -862,8 +862,9 @@ type Detachable = SymbolConstructor extends { dispose: infer Key extends symbol 
 export interface Job<R = any, P = any> extends Detachable {}
 
 /**
- * A job with streams. `for await` reads its output, and ends only if the job has succeeded. Otherwise it throws like `response`, after the
- * items that have arrived. Leaving the loop tells the handler, and discards the rest of the output.
+ * A job with streams. `for await` reads its output, and ends only if the handler has succeeded, which may be a round trip before `response`
+ * resolves. Otherwise it throws like `response`, after the items that have arrived. Leaving the loop tells a handler that is still writing,
+ * and discards the rest of the output.
  */
 export interface StreamJob<O = any, R = any, P = any> extends Pick<Job, "id" | "name" | "state" | "onstate" | "signal" | "pause" | "resume" | "abort"> {
   /** The progress updates. This loop ends with the job, whatever the outcome. */

@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
+import { parseSegment } from "../src/wire/segment.js";
 import { made, pair } from "./apps.js";
 import { open } from "./page.js";
-import { request, scenario, settled, virtualTime } from "./scenario.js";
+import { ofType, request, scenario, settled, virtualTime } from "./scenario.js";
 
 /** Computes until it is aborted, or for 2500 steps of 2 ms. It also runs in a page, so it uses nothing from this file. */
 async function compute(_, { pausePoint, progress }) {
@@ -55,6 +56,26 @@ test("an abort that arrives during the first step stops the job at the next paus
   const job = (await pair({ jobs: { step } })).link.run("step");
   await assert.rejects(job.response(), { kind: "aborted" });
   assert.equal(steps, 1);
+});
+
+test("17.4.4: an item leaves, and timers and I/O get a turn, before its handler computes the next", async (t) => {
+  virtualTime(t);
+  let [now, hasTurned] = [0, false];
+  performance.now.mock.mockImplementation(() => now);
+  const { app, connect } = scenario(t);
+  const seen = [];
+  app.stream("tokens", async function* () {
+    for (let n = 0; n < 3; n++) {
+      [now, hasTurned] = [now + 20, false];
+      setImmediate(() => (hasTurned = true));
+      yield n;
+      seen.push([parseSegment(ofType(wire, "signal").at(-1).payload).data.at(-1), hasTurned]);
+    }
+  });
+  const wire = await connect();
+  request(wire, "NApp.stream", [{ name: "tokens", id: 1, credit: 100 }, {}], { kind: "event" });
+  while (seen.length < 3) await settled();
+  assert.deepEqual(seen, [[0, true], [1, true], [2, true]]);
 });
 
 const loops = {

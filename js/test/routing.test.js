@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { frames } from "../src/wire/frames.js";
+import { SEGMENT } from "../src/wire/segment.js";
 import { Wire, WireApp, native } from "./apps.js";
 import { crash } from "./network.js";
 import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
@@ -12,7 +13,7 @@ const NO_ROUTE = { isOk: false, whyNotOk: "no-route" };
 const introductions = (wire) => requestsTo(wire, "NApp.introduce");
 
 /** Each returned wire is a gateway's connection, and speaks as the app `peer`. */
-async function setUp(t, options, names = ["gateway"]) {
+async function setUp(t, options, names = ["gateway"], announced = {}) {
   const advance = virtualTime(t);
   const handled = [];
   const app = new WireApp("app", { abilities: { note: (n) => handled.push(n) }, ...options });
@@ -21,7 +22,7 @@ async function setUp(t, options, names = ["gateway"]) {
   for (const name of names) {
     const connecting = app.connect(`${name}@${name}`);
     const wire = await app.dials();
-    await wire.admit(native("1", { isGateway: true }));
+    await wire.admit(native("1", { isGateway: true, ...announced }));
     await connecting;
     await advance(1);
     wire.answer(requestsTo(wire, "NApp.heartbeat")[0]);
@@ -130,6 +131,25 @@ for (const [limit, count, size] of [["4 MiB", 4, 1_000_000], ["1024 messages", 1
     assert.equal(requestsTo(wire, "work").length, count + 1);
   });
 }
+
+for (const [relayWindow, count] of [[2_500_000, 2], [0, 1], [2n ** 64n - 1n, 4], [-1, 4], [1.5, 4], ["1", 4]]) {
+  test(`9.2.10: ${count} MB are unacknowledged behind a gateway that announces the ${typeof relayWindow} ${relayWindow}`, async (t) => {
+    const { wire, reach } = await setUp(t, {}, ["gateway"], { relayWindow });
+    const link = await reach(native("1", { relayWindow: 1 }));
+    range(5).forEach(() => watch(link.request("work", new Uint8Array(1_000_000))));
+    assert.equal(requestsTo(wire, "work").length, count);
+  });
+}
+
+test("9.2.10: segments stay within the relay window, and do not pile up behind it", async (t) => {
+  const { app, wire, reach } = await setUp(t, {}, ["gateway"], { relayWindow: 16_384 });
+  app.stream("bulk", () => [new Uint8Array(60_000)].values());
+  const link = await reach();
+  request(wire, "NApp.stream", [{ name: "bulk", id: 1, credit: 65_536 }, {}], { kind: "event" });
+  for (let turn = 0; turn < 2; turn++) await settled();
+  const sizes = wire.heard.filter(({ meta }) => meta.parentId === SEGMENT).map(({ payload }) => payload.length - 25);
+  assert.deepEqual([sizes, link.waiting], [Array(7).fill(2048), 7]);
+});
 
 test("a foreign app is served without introducing itself", async (t) => {
   const { wire, handled } = await setUp(t);

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 // This import comes first, because it replaces globals that the package reads when it loads.
 import { Simulator } from "./simulation/simulator.js";
-import { NO_DATA, RESET, WORKER, encodePrefix } from "../src/wire/segment.js";
+import { BLOCKED, NO_DATA, RESET, WORKER, encodePrefix } from "../src/wire/segment.js";
 import { Server, ServerLink } from "./simulation/crowd-server.js";
 
 const [KIB, MIB, GIB] = [1 << 10, 1 << 20, 1 << 30];
@@ -72,6 +72,14 @@ class Upload {
     for (let count; (count = Math.min(this.unused, end - this.sent, MIB)) > 0; this.sent += count) this.say(this.sent, ZEROS.subarray(0, count));
     return this.pair.read() !== undefined;
   }
+
+  /** Sends one item with `blocked`. The server reads it, and then finds no other. */
+  block(size = this.unused) {
+    this.say(this.sent, Buffer.concat([encodePrefix(size - 4)], size), BLOCKED);
+    this.sent += size;
+    while (this.pair.read());
+    return this;
+  }
 }
 
 test("17.7.1: a length costs no more than its pair, and a scattered byte no page", () => {
@@ -116,6 +124,61 @@ test("17.7.2: an app's idle streams leave its next one a useful step", () => {
   const link = rig.link();
   for (let n = 0; n < 40; n++) rig.upload(link).announce(8 * MIB);
   assert.equal(rig.upload(link).announce(MIB).unused >> 10, 73);
+});
+
+test("17.3.2: a blocked stream is widened 16 times, and the link's later streams start with that window", () => {
+  const rig = new Rig();
+  const upload = rig.upload();
+  const windows = [upload.block(), rig.upload(upload.link), rig.upload()].map(({ unused }) => unused);
+  assert.deepEqual(windows, [MIB, MIB, 64 * KIB]);
+  const limited = new Rig({ streamWindow: 100 * KIB }).upload();
+  assert.equal(limited.block().unused, 100 * KIB);
+});
+
+test("17.3.2: a peer that sets `blocked` earns at most 16 times the bytes that it has sent", () => {
+  const rig = new Rig();
+  const upload = rig.upload();
+  for (let n = 0; n < 512; n++) upload.block(8);
+  for (let n = 0; n < 100; n++) {
+    upload.say(upload.sent, NO_DATA, BLOCKED);
+    upload.say(0, ZEROS.subarray(0, upload.sent), BLOCKED);
+    upload.pair.read();
+  }
+  assert.deepEqual([upload.pair.credit, rig.upload(upload.link).unused], [64 * KIB, 64 * KIB]);
+  assert.equal(upload.block(KIB).unused, 80 * KIB);
+  // The bytes before a gap are all that counts.
+  const scattered = rig.upload();
+  scattered.say(64 * KIB - 1, Uint8Array.of(0), BLOCKED);
+  assert.deepEqual([scattered.pair.read(), scattered.pair.credit], [undefined, 64 * KIB]);
+});
+
+test("17.3.2: a window is widened during a large item only if the whole item then fits", async () => {
+  for (const [size, credit] of [[MIB, MIB], [MIB + 1, 64 * KIB]]) {
+    const rig = new Rig();
+    const upload = rig.upload();
+    // While memory is short, the item is a large one and gets no step.
+    const release = upload.link.account.hold(1472 * MIB);
+    await rig.run(() => upload.announce(size));
+    await rig.run(() => {
+      release();
+      upload.pair.inflow.handleContent({ flags: BLOCKED, offset: 4, data: ZEROS.subarray(4, 64 * KIB) }, 64 * KIB);
+      upload.pair.read();
+    });
+    assert.deepEqual([upload.pair.credit, rig.process.timers.size], [credit, size === MIB ? 0 : 1]);
+  }
+});
+
+test("17.8: widened and remembered windows take half and an eighth of the spare credit, and leave later streams their first", () => {
+  const rig = new Rig({ memoryMax: 128 * MIB });
+  const link = rig.link();
+  const widened = Array.from({ length: 3 }, () => rig.upload(link).block(64 * KIB).unused / KIB);
+  assert.deepEqual(widened, [512, 64, 64]);
+  const roomy = new Rig();
+  const first = roomy.upload().block().block();
+  assert.equal(first.unused, 8 * MIB);
+  first.pair.close();
+  const windows = Array.from({ length: 300 }, () => roomy.upload(first.link).unused >> 10);
+  assert.deepEqual([windows.slice(0, 3), windows.indexOf(64), windows.at(-1), roomy.upload().unused], [[2048, 1536, 1152], 13, 64, 64 * KIB]);
 });
 
 test("17.7.3: windows shrink to the app's share at an eighth of the memory, and to 1 KiB at the ceiling", () => {

@@ -8,12 +8,13 @@ import fc from "fast-check";
 import { encode } from "../src/wire/cbor.js";
 import { Credit } from "../src/streams/credit.js";
 import { Flight } from "../src/streams/flight.js";
+import { FlightLimit } from "../src/streams/limit.js";
 import { Inflow } from "../src/streams/inflow.js";
 import { Allowance, Ledger, Share } from "../src/streams/ledger.js";
 import { resolveLimits } from "../src/base/limits.js";
 import { Memory } from "../src/base/memory.js";
 import { Outflow } from "../src/streams/outflow.js";
-import { END, RESET, encodeSegment, parseSegment } from "../src/wire/segment.js";
+import { BLOCKED, END, RESET, encodeSegment, parseSegment } from "../src/wire/segment.js";
 
 const [KIB, MIB] = [1 << 10, 1 << 20];
 const hex = (text) => Uint8Array.from(Buffer.from(text.replaceAll(" ", ""), "hex"));
@@ -75,9 +76,31 @@ test("17.3.5: an end or a reset may lie at the credit, but not beyond it", () =>
 test("17.3.1: neither data nor the end passes the highest credit", () => {
   const outflow = outflowOf([hex("05")], 3);
   outflow.handleCredit(1);
-  assert.deepEqual([outflow.poll(100), outflow.isDue, outflow.wantsItem(100)], [content(0, "000000"), false, false]);
+  assert.deepEqual([outflow.poll(100), outflow.isDue, outflow.wantsItem(100)], [content(0, "000000", BLOCKED), false, false]);
   outflow.handleCredit(5);
   assert.deepEqual([outflow.poll(100), outflow.isDue], [content(3, "01 05", END), false]);
+});
+
+test("17.2: only data that ends at the credit has `blocked`, also when it is sent again", () => {
+  const outflow = outflowOf([hex("05"), hex("06")], 6);
+  const sent = [outflow.poll(5), outflow.poll(5), outflow.poll(5)];
+  assert.deepEqual(sent, [content(0, "00000001 05"), content(5, "00", BLOCKED), content(6, "")]);
+  outflow.handleLoss(sent[1]);
+  assert.deepEqual(outflow.poll(5), sent[1]);
+  outflow.handleLoss(sent[1]);
+  outflow.handleCredit(7);
+  assert.deepEqual(outflow.poll(5), content(5, "00"));
+});
+
+test("17.3.2: `blocked` counts once, and only on the last new data", () => {
+  const blockedAfter = (...contents) => {
+    const inflow = new Inflow(10);
+    for (const each of contents) inflow.handleContent(each, 10);
+    return [inflow.takeBlocked(), inflow.takeBlocked()];
+  };
+  assert.deepEqual(blockedAfter(content(1, "00", BLOCKED), content(0, "00"), content(2, "")), [true, false]);
+  assert.deepEqual(blockedAfter(content(0, "00", BLOCKED), content(1, "00")), [false, false]);
+  assert.deepEqual(blockedAfter(content(0, "00"), content(0, "00", BLOCKED), content(1, "", BLOCKED)), [false, false]);
 });
 
 test("unlimited credit does not let unsent items pile up", () => {
@@ -85,17 +108,31 @@ test("unlimited credit does not let unsent items pile up", () => {
   assert.deepEqual([outflow.wantsItem(5), outflow.wantsItem(6)], [false, true]);
 });
 
-test("17.3.2: a grant follows when half of the window is free, and doubles it only after a wait", () => {
-  const [inflow, limits] = [{ taken: 0, received: 0, allocated: 0 }, resolveLimits({ streamWindow: 200 * KIB })];
+/** Returns a function that lets the reader take all up to some KiB, and returns the credit in KiB. */
+function reading(streamWindow) {
+  const [inflow, limits] = [{ taken: 0, received: 0, allocated: 0, takeBlocked: () => false }, resolveLimits({ streamWindow })];
   const credit = new Credit(inflow, new Allowance(new Share(new Ledger(limits, new Memory(limits.memoryMax)))));
   credit.open();
-  const limitAfter = (taken, hasWaited) => {
+  return (taken, hasWaited) => {
     if (hasWaited) credit.handleWait();
     inflow.taken = inflow.received = taken * KIB;
     credit.handleRead();
     return credit.limit / KIB;
   };
-  assert.deepEqual([limitAfter(31), limitAfter(32), limitAfter(64, true), limitAfter(128), limitAfter(192, true)], [64, 96, 192, 256, 392]);
+}
+
+test("17.3.2: a grant follows once 1/32 of the window is free, and also 32 KiB or half of it", () => {
+  const [small, large] = [reading(8 * KIB), reading(2 * MIB)];
+  assert.deepEqual([small(3), small(4)], [8, 12]);
+  assert.deepEqual([large(31), large(32), large(96, true), large(127), large(128)], [64, 96, 224, 224, 256]);
+  for (const taken of [256, 512, 1024, 2048]) large(taken, true);
+  assert.deepEqual([large(2111), large(2112)], [4096, 4160]);
+});
+
+test("17.3.2: after a wait the window grows by twice the free bytes, and at most doubles", () => {
+  const limitAfter = reading(300 * KIB);
+  const windows = [[64, true], [96, true], [128, false], [256, true]].map(([taken, hasWaited]) => limitAfter(taken, hasWaited) - taken);
+  assert.deepEqual(windows, [128, 192, 192, 300]);
 });
 
 for (const [violation, ...contents] of [
@@ -122,21 +159,71 @@ test("17.3.5: data for a complete stream is ignored", () => {
 });
 
 test("17.4.2: segments take a quarter of each cap and a thirty-second of the memory, or one segment", () => {
-  const admitted = ({ freeMemory = Infinity, ...limits }) => {
-    const flight = new Flight(resolveLimits(limits));
+  const admitted = ({ freeMemory = Infinity, relayWindow = Infinity, ...limits }) => {
+    const [flight, segment] = [new Flight(resolveLimits(limits)), { bytes: 512, size: KIB }];
     let count = 0;
-    for (; flight.hasRoom(KIB, freeMemory); count++) flight.add(KIB, 0);
+    for (; flight.hasRoom(segment, freeMemory, relayWindow); count++) flight.add(segment, 0);
     return count;
   };
-  assert.deepEqual([{}, { queueMaxCount: 11 }, { queueMaxBytes: 12 * KIB }, { memoryMax: MIB }, { queueMaxBytes: 1 }].map(admitted), [64, 2, 3, 32, 1]);
+  assert.deepEqual([{}, { queueMaxCount: 11 }, { queueMaxBytes: 12 * KIB }, { memoryMax: MIB }, { queueMaxBytes: 1 }].map(admitted), [128, 2, 3, 32, 1]);
   assert.deepEqual([{ freeMemory: 480 * KIB }, { freeMemory: 0 }].map(admitted), [10, 1]);
+  assert.deepEqual([{ relayWindow: 5 * KIB }, { relayWindow: 0 }].map(admitted), [5, 1]);
 });
 
-test("17.4.3: timely ACKs raise a flight limit that is in use; late ones and disconnects lower it", () => {
+/** A limit whose shortest round trip is known. `ack` returns the limit in KiB. */
+function measured(roundTrip) {
+  const limit = new FlightLimit();
+  const ack = (size, sentAt, now) => (limit.handleAck({ bytes: size * KIB, sentAt }, now), limit.bytes / KIB);
+  ack(0, -roundTrip, 0);
+  return { limit, ack };
+}
+
+test("17.4.3: an ACK raises the limit to what its round's rate carries in two round trips", () => {
+  const { ack } = measured(100);
+  // The last ACK is of a segment that was sent when the round began, so it begins the next.
+  assert.deepEqual([ack(20, 0, 140), ack(40, 0, 160), ack(20, 139, 280), ack(60, 140, 280)], [100, 200, 200, 300]);
+});
+
+test("17.4.3: the limit rises to at most 16 times a round's bytes and 16 MiB, and not at a connection's first ACK", () => {
+  const { limit, ack } = measured(100);
+  assert.deepEqual([ack(8, 0, 100), ack(8, 0, 101), ack(2048, 0, 101)], [128, 256, 16_384]);
+  limit.handleDisconnect();
+  assert.deepEqual([ack(8, 200, 400), ack(8, 200, 400)], [64, 256]);
+});
+
+test("17.4.3: the bytes that the shortest round trip has carried do not count towards the rate", () => {
+  const limit = new FlightLimit();
+  const ack = (now) => (limit.handleAck({ bytes: 8 * KIB, sentAt: 0 }, now), limit.bytes / KIB);
+  assert.deepEqual([100, 110, 120, 130].map(ack), [64, 160, 160, 160]);
+});
+
+test("17.4.3: the first 512 KiB of the limit have 50 ms more than the shortest round trip", () => {
+  const { ack } = measured(10);
+  assert.deepEqual([ack(40, 0, 20), ack(60, 0, 20), ack(200, 0, 20)], [240, 512, 600]);
+  assert.deepEqual([ack(16, 200, 220), ack(200, 200, 221), ack(16, 200, 260), ack(16, 200, 261)], [600, 500, 500, 492]);
+});
+
+test("17.4.3: no ACK is late until ten shortest round trips after the first ACK of data", () => {
+  const { ack } = measured(100);
+  assert.deepEqual([ack(2, 4000, 5000), ack(2, 5000, 5999), ack(2, 5000, 6000), ack(2, 6000, 6200)], [64, 64, 63, 63]);
+});
+
+test("17.4.3: a late ACK at the lowest limit replaces the shortest round trip", () => {
+  const { ack } = measured(100);
+  ack(1, 0, 100);
+  assert.deepEqual([ack(200, 10_000, 10_300), ack(1, 11_000, 11_300), ack(2, 12_000, 12_300)], [8, 8, 32]);
+});
+
+test("17.4.3: a disconnect halves the limit, to between 8 and 64 KiB", () => {
+  const { limit, ack } = measured(100);
+  const lost = () => (limit.handleDisconnect(), limit.bytes / KIB);
+  assert.deepEqual([ack(64, 0, 100), lost(), lost(), lost(), lost(), lost()], [1024, 64, 32, 16, 8, 8]);
+});
+
+test("17.4.4: a segment carries an eighth of the flight limit or the relay window, between 1 and 64 KiB", () => {
   const flight = new Flight(resolveLimits());
-  const acked = (size, time) => (flight.handleAck(flight.add(size * KIB, 0), time), flight.limit / KIB);
-  const lost = () => (flight.handleDisconnect(), flight.limit / KIB);
-  assert.deepEqual([acked(1, 10), acked(64, 70), acked(16, 71), acked(480, 10), acked(16, 21)], [64, 128, 120, 600, 592]);
-  assert.equal(flight.segmentBytes, 64 * KIB);
-  assert.deepEqual([lost(), lost(), lost(), lost(), lost(), flight.segmentBytes], [64, 32, 16, 8, 8, KIB]);
+  const sizes = () => [Infinity, 32 * KIB, 0].map((relayWindow) => flight.segmentBytes(relayWindow) / KIB);
+  assert.deepEqual(sizes(), [8, 4, 1]);
+  for (const bytes of [0, 64 * KIB]) flight.handleAck(flight.add({ bytes, size: bytes }, 0), 100);
+  assert.deepEqual(sizes(), [64, 4, 1]);
 });

@@ -7,11 +7,11 @@ import { PassThrough, Readable } from "node:stream";
 import { test } from "node:test";
 
 import { NApp, RequestError } from "../nacp.js";
-import { CANCEL, END, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../src/wire/segment.js";
+import { CANCEL, END, RESET, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../src/wire/segment.js";
 import { Wire, WireApp, dialled, made, native, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
 import { collect } from "./network.js";
-import { responseTo } from "./scenario.js";
+import { ack, ofType, responseTo, settled } from "./scenario.js";
 
 const MIB = 1 << 20;
 const TAKES_INPUT = { takesInput: true };
@@ -354,6 +354,127 @@ test("17.5.2: a waiting failure ends with its link, and a success does not wait"
   assert.equal((await open({ name: "five", id: 8 })).payload, 5);
   wire.say("unregister");
   assert.equal(await worker.drain(), true);
+});
+
+const segmentsOf = (wire) => wire.heard.filter(({ meta }) => meta.parentId === SEGMENT);
+const hasEnd = (wire) => segmentsOf(wire).some(({ payload }) => parseSegment(payload).flags & END);
+const abortOn = (wire, parentId) => wire.say("signal", { meta: { parentId, kind: "abort" } });
+
+/** Lets a handler give way, and its segments leave. */
+async function flushed() {
+  for (let turn = 0; turn < 8; turn++) await settled();
+}
+
+test("17.5.2: `end` completes the output before the response, whatever that says", async () => {
+  const { wire, job, request, say } = await wiredJob();
+  say({ flags: WORKER | STOP | END, offset: 5, data: FIVE });
+  say({ flags: WORKER | STOP, data: FIVE });
+  assert.deepEqual(await collect(job), [5, 5]);
+  const late = await wiredJob();
+  late.say({ flags: WORKER | STOP | END, data: FIVE });
+  late.wire.answer(late.request, { error: "lost" }, { isOk: false, whyNotOk: "processor-failed" });
+  await assert.rejects(late.job.response(), { message: "lost" });
+  wire.answer(request, "done");
+  assert.deepEqual([await job.response(), await collect(late.job)], ["done", [5]]);
+});
+
+test("17.5.2: after `end`, neither leaving the loop nor the end of a watch sends a signal", async () => {
+  const { wire, link, job, say } = await wiredJob();
+  say({ flags: WORKER | STOP | END, data: [...FIVE, ...FIVE] });
+  for await (const item of job) if (item === 5) break;
+  const watch = link.watch("level");
+  const { payload: [{ id }] } = await wire.hears(({ payload }) => payload?.[0]?.name === "level");
+  say({ id, flags: WORKER | STOP | END, data: FIVE });
+  assert.deepEqual(await collect(watch), [5]);
+  await flushed();
+  assert.deepEqual(ofType(wire, "signal"), []);
+});
+
+test("17.5.2: an `end` within an item, after a gap or with `reset` does not complete the output", async () => {
+  for (const [rest, isOk, cause] of [
+    [{ flags: END, offset: 5, data: [0] }, true, "violation"],
+    [{ flags: END, offset: 10 }, true, "violation"],
+    [{ flags: END | RESET, offset: 5 }, false, "processor-failed"],
+  ]) {
+    const { wire, job, request, say } = await wiredJob();
+    const outcome = truncated(job);
+    say({ flags: WORKER | STOP, data: FIVE });
+    say({ ...rest, flags: WORKER | rest.flags });
+    await settled();
+    wire.answer(request, {}, isOk ? {} : { isOk, whyNotOk: cause });
+    assert.deepEqual(await outcome, [5, cause]);
+  }
+});
+
+test("17.2: a caller ignores a worker's `reset`", async () => {
+  const { wire, job, request, say } = await wiredJob();
+  say({ flags: WORKER | STOP | RESET, data: FIVE });
+  say({ flags: WORKER | STOP, offset: 5, data: FIVE });
+  wire.answer(request);
+  assert.deepEqual(await collect(job), [5, 5]);
+});
+
+test("17.6: the loop throws the error of a source even if the handler has succeeded without reading that far", async () => {
+  const { wire, job, request, say } = await wiredJob({ input: { [Symbol.iterator]: () => ({ next: () => assert.fail("disk") }) } });
+  say({ credit: 100 });
+  await hearsSegment(wire, ({ flags }) => flags & RESET);
+  say({ flags: WORKER | END, data: FIVE });
+  const outcome = truncated(job);
+  await settled();
+  wire.answer(request);
+  assert.deepEqual(await outcome, [5, "disk"]);
+});
+
+test("17.5.2: a source that fails after `end` does not fail the job", async () => {
+  const read = gate();
+  const input = { [Symbol.asyncIterator]: () => ({ next: () => read.then(() => assert.fail("disk")) }) };
+  const { wire, job, request, say } = await wiredJob({ input });
+  say({ flags: WORKER | END, credit: 100, data: FIVE });
+  assert.deepEqual(await collect(job), [5]);
+  read.open();
+  await settled();
+  wire.answer(request, "done");
+  assert.equal(await job.response(), "done");
+});
+
+/** A worker whose handler has written `items` with a credit of 100 bytes, and has then returned what `finish` does. */
+async function finished(items, finish, info = {}) {
+  const [worker, wire] = [made(NApp, "worker"), new Wire("caller", "worker")];
+  worker.stream("work", async function* (_, context) {
+    yield* items;
+    return finish(context);
+  }, { takesInput: true });
+  await wire.register(worker, native("1", info));
+  const id = wire.say("request", { meta: { kind: "event", target: "NApp.stream" }, payload: [{ name: "work", id: 7, credit: 100 }, {}] });
+  await flushed();
+  const respond = async () => {
+    for (const segment of segmentsOf(wire)) ack(wire, segment.id);
+    return responseTo(wire, id);
+  };
+  return { wire, id, respond };
+}
+
+test("17.5.3: a success stands after `end`, and still waits for the ACKs", async () => {
+  const { wire, id, respond } = await finished([5], () => "done");
+  abortOn(wire, id);
+  await flushed();
+  assert.deepEqual([hasEnd(wire), ofType(wire, "response").length], [true, 1]);
+  assert.equal((await respond()).payload, "done");
+});
+
+test("17.5.2: a worker sets no `end` for a job that fails after its last item", async () => {
+  for (const [finish, provoke, info] of [
+    [() => assert.fail("on purpose")],
+    [() => new Float32Array(1)],
+    [() => new Uint8Array(5000), undefined, { maxMessageBytes: 5000 }],
+    [({ input }) => truncated(input), ({ wire }) => saySegment(wire, { flags: RESET })],
+    [({ input }) => truncated(input), ({ wire, id }) => abortOn(wire, id)],
+  ]) {
+    const job = await finished([5], finish, info);
+    provoke?.(job);
+    await flushed();
+    assert.deepEqual([(await job.respond()).meta.isOk, hasEnd(job.wire)], [false, false]);
+  }
 });
 
 test("17.5.4: the first segment of a handler without input has stop", async () => {

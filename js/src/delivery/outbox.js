@@ -7,8 +7,6 @@ import { frames } from "../wire/frames.js";
 import { LULL } from "./lull.js";
 import { Deadline } from "../base/timer.js";
 
-/** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
-const RELAY_WINDOW = 4 * MIB;
 /** Bytes of a message between two interludes. Each takes a place in the receiver's deduplication window. */
 const INTERLUDE_BYTES = 256 << 10;
 /** Milliseconds between looks at a socket with waiting bytes. Its progress is dated by the look that sees it. */
@@ -291,10 +289,11 @@ export class Outbox {
   }
 
   #fitsWindow({ message }) {
-    if (!this.#channel.gateway) return this.#out.size < this.#window;
+    const { gateway } = this.#channel;
+    if (!gateway) return this.#out.size < this.#window;
     // A gateway can lose a single ACK. The receiver must still remember that message when it is replayed.
     const [oldest] = this.#out.keys();
-    return !oldest || (this.#position - oldest.position < this.#window && this.#outBytes + message.length <= RELAY_WINDOW);
+    return !oldest || (this.#position - oldest.position < this.#window && this.#outBytes + message.length <= gateway.relayWindow);
   }
 
   /** Early releases with wire 2 send no receipts, so a record that has timed out does not rely on them again. */

@@ -19,7 +19,7 @@ export const CHUNK = 256 << 10;
  * @typedef {object} Channel
  * @property {number} unsent
  * @property {(frame: Uint8Array) => void} send
- * @property {{ isNative: boolean, writeControl(bytes: Uint8Array): void }} [gateway]
+ * @property {{ isNative: boolean, relayWindow: number, writeControl(bytes: Uint8Array): void }} [gateway]
  */
 
 /**
@@ -65,6 +65,11 @@ export class Sender {
   /** The largest message that the peer and its gateway take. */
   get maxMessageBytes() {
     return this.#largest();
+  }
+
+  /** The bytes that may be unacknowledged behind a gateway. A direct connection has backpressure instead. */
+  get relayWindow() {
+    return this.#channel?.gateway?.relayWindow ?? Infinity;
   }
 
   get channel() {

@@ -22,6 +22,7 @@ import { Turn } from "../base/turn.js";
 export class StreamJob {
   /** @type {{ error: unknown } | undefined} The first cause. That of a failed source precedes the handler's report of the reset. */
   #failure;
+  #hasSourceFailed = false;
   #hasEnded = false;
   /** Whether the application will learn of a refusal, or has no use for the job. */
   #isObserved = false;
@@ -49,7 +50,9 @@ export class StreamJob {
     const options = { timeout, headers, refusal, isNeverHeld, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
     this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], options);
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
-    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
+    // The error of a source must reach an application that only reads the output.
+    const hasEnded = () => (pair.hasReceivedAll && !this.#hasSourceFailed) || this.#checkEnd();
+    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded, leave: () => pair.stopReading() });
     pair.onfailure = (error) => link.dropCall(this.id, error);
     pair.onstop = () => this.#source.close();
     this.#response = this.#follow();
@@ -106,6 +109,8 @@ export class StreamJob {
 
   /** Aborts a job that is never held, and frees its streams without waiting for the worker. */
   cancel() {
+    // Its handler has succeeded, and only the response is missing.
+    if (this.#pair.hasReceivedAll) return;
     // A queued job has no streams yet, so no segment can reach it.
     if (!this.#pair.isClosed && !this.#pair.hasStarted) this.abort().catch(() => {});
     this.#pair.fail(new StreamError("stopped", "the caller has cancelled the job"));
@@ -124,8 +129,10 @@ export class StreamJob {
         pair.write(encode(value));
       }
     } catch (error) {
-      if (pair.outflow.isStopped) return;
+      // A handler that has succeeded reads no more, even if its `stop` has not arrived.
+      if (pair.outflow.isStopped || pair.hasReceivedAll) return;
       this.#failure ??= { error };
+      this.#hasSourceFailed = true;
       pair.finish(RESET);
       source.close();
     }

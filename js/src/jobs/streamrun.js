@@ -13,6 +13,8 @@ import { MAX_TIMER, backgroundTimer } from "../base/timer.js";
 const STOP_DELAY = 100;
 /** Milliseconds by which a job may outlive its time limit, so that a caller that is alive times out first. */
 const DEADLINE_MARGIN = 100;
+/** An upper bound on the bytes of a response without its payload, with the longest ids. */
+const RESPONSE_ENVELOPE = 1024;
 
 /** @typedef {import("./run.js").Run} Run */
 /** @typedef {{ handler: (argument: unknown, context: Run) => unknown, takesInput: boolean }} Handler */
@@ -33,9 +35,8 @@ export async function runWithStreams(run, { handler, takesInput }, { id, payload
     let result = await handler(payload, run);
     if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => sendPart(run, id, item)));
     checkSendable(result);
-    await streams?.flush();
+    if (streams) return await streams.succeed(result);
     run.signal.throwIfAborted();
-    if (streams?.defect) throw streams.defect;
     return result;
   } catch (error) {
     await streams?.flush();
@@ -127,7 +128,7 @@ async function pump(run, output, write) {
 
 class StreamRun {
   /** @type {StreamError | undefined} Set once the handler has read a reset or an undecodable item. */
-  defect;
+  #defect;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #stopTimer;
   #run;
@@ -145,7 +146,7 @@ class StreamRun {
       decode: (item) => run.link.decode(item),
       hasEnded: () => this.#checkEnd(),
       leave: (cause) => {
-        if (cause.kind === "undecodable") this.defect ??= cause;
+        if (cause.kind === "undecodable") this.#defect ??= cause;
         if (takesInput) this.#stopTimer = backgroundTimer(() => pair.stopReading(), STOP_DELAY);
         else pair.stopReading();
       },
@@ -170,6 +171,27 @@ class StreamRun {
     }
   }
 
+  /**
+   * Ends the output of a handler that has returned. Resolves with the encoded result when the response may follow, and rejects if the job
+   * has failed nevertheless.
+   * @param {unknown} result
+   */
+  async succeed(result) {
+    const [{ outflow }, { signal, link }] = [this.#pair, this.#run];
+    // The end promises a success, so all that could still fail the job comes first: a pending read, and a result that cannot be sent.
+    this.input.return();
+    const encoded = new Encoded(result ?? null);
+    const isCertain = !signal.aborted && !this.#defect && encoded.length + RESPONSE_ENVELOPE <= link.maxMessageBytes;
+    if (isCertain) this.#pair.finish(END);
+    await this.flush();
+    if (isCertain && !outflow.isStopped && outflow.isDelivered) return encoded;
+    // After an abort, more credit could still let the end leave ahead of the failure.
+    outflow.withdrawEnding();
+    signal.throwIfAborted();
+    if (this.#defect) throw this.#defect;
+    return encoded;
+  }
+
   /** Waits until the response may follow the output. */
   async flush() {
     const [{ outflow }, { signal }] = [this.#pair, this.#run];
@@ -192,8 +214,10 @@ class StreamRun {
   /** @param {unknown} item */
   async #write(item) {
     const encoded = encode(item);
-    await this.#run.pausePoint();
+    if (this.#run.mustHalt) await this.#run.proceed();
     this.#pair.write(encoded);
+    // Giving way after the write lets the item leave before the handler computes the next one.
+    await this.#run.pausePoint();
     while (!this.#pair.wantsItem) {
       if (!this.#run.mustHalt) await this.#pair.changed();
       await this.#run.proceed();
@@ -203,7 +227,7 @@ class StreamRun {
   #checkEnd() {
     this.#run.signal.throwIfAborted();
     const ending = this.#pair.inflow?.ending;
-    if (ending === RESET) throw (this.defect ??= new StreamError("reset", "the caller cut the input short"));
+    if (ending === RESET) throw (this.#defect ??= new StreamError("reset", "the caller cut the input short"));
     return ending === END;
   }
 }

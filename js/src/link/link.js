@@ -37,6 +37,8 @@ const TAKEOVER_PROBE = 2000;
 const MIN_TRANSFER = 4;
 /** Milliseconds between the repeats of an unregister. A gateway may lose it, and its ACK timeout ends the link without a replay. */
 const UNREGISTER_INTERVAL = 1000;
+/** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. It may announce fewer. */
+const RELAY_WINDOW = 4 << 20;
 
 export class Link extends Queries {
   #napp;
@@ -167,6 +169,11 @@ export class Link extends Queries {
 
   get isGateway() {
     return this.#theirs.isGateway === true;
+  }
+
+  /** The bytes that each link behind this gateway may leave unacknowledged. */
+  get relayWindow() {
+    return Math.min(this.#theirs.relayWindow ?? Infinity, RELAY_WINDOW);
   }
 
   /** Why the latest attempt to get the app online failed, while it is being sought. */

@@ -3,6 +3,13 @@
 
 import { FIRST_WINDOW } from "./ledger.js";
 
+/** What is free but not granted is lost to that round trip, so a grant waits for only this part of a large window. */
+const GRANT_FRACTION = 1 / 32;
+/** A smaller grant is not worth its message, unless the window is small. */
+const MIN_GRANT = 32 << 10;
+/** The factor by which a window is widened, and the most credit that each received byte earns by that. */
+const WIDENING = 16;
+
 export class Credit {
   /** The offset up to which the peer may send. */
   limit = 0;
@@ -15,7 +22,7 @@ export class Credit {
   #onstep;
 
   /**
-   * @param {Pick<import("./inflow.js").Inflow, "taken" | "received" | "itemEnd" | "ending" | "allocated">} inflow
+   * @param {Pick<import("./inflow.js").Inflow, "taken" | "received" | "itemEnd" | "ending" | "allocated" | "takeBlocked">} inflow
    * @param {import("./ledger.js").Allowance} allowance
    * @param {() => void} onstep Called when a step has raised the limit.
    */
@@ -29,18 +36,22 @@ export class Credit {
     this.#grant((this.#window = this.#allowance.firstWindow));
   }
 
-  /** Grants a window if half of the last is free. */
+  /** Grants a window if enough of the last is free. */
   handleRead() {
-    if (this.#inflow.ending || this.limit - this.#inflow.taken > this.#window / 2) return this.#account();
-    this.#window = Math.min(Math.max(this.#window * (this.#hasWaited ? 2 : 1), FIRST_WINDOW), this.#allowance.window);
+    const window = this.#window;
+    const free = this.#inflow.taken + window - this.limit;
+    if (this.#inflow.ending || free < Math.max(GRANT_FRACTION * window, Math.min(MIN_GRANT, window / 2))) return this.#account();
+    const growth = this.#hasWaited ? Math.min(2 * free, window) : 0;
+    this.#window = Math.min(Math.max(window + growth, FIRST_WINDOW), this.#allowance.window);
     this.#hasWaited = false;
     this.#grant(this.#window);
   }
 
-  /** Asks for the rest of the item that the reader waits for. */
+  /** Widens a window that holds up both ends, and asks for the rest of the item that the reader waits for. */
   handleWait() {
     const { taken, received, itemEnd = 0, ending } = this.#inflow;
     this.#hasWaited = true;
+    if (!ending && this.#inflow.takeBlocked()) this.#widen();
     if (this.#item || ending || itemEnd <= this.limit) return;
     const [size, allowance] = [itemEnd - taken, this.#allowance];
     if (size <= allowance.window) return this.#grant(size);
@@ -61,6 +72,15 @@ export class Credit {
 
   release() {
     this.#allowance.setIncoming(0, 0);
+    this.#endItem();
+  }
+
+  #widen() {
+    const window = Math.min(WIDENING * Math.min(this.#window, this.#inflow.received), this.#allowance.widenedWindow);
+    // A window that covered a part of a large item would bypass its claim.
+    if (window <= this.#window || window < (this.#item?.size ?? 0)) return;
+    this.#allowance.rememberWindow(window);
+    this.#grant((this.#window = window));
     this.#endItem();
   }
 

@@ -1,21 +1,20 @@
 // @ts-check
 // Limits the unacknowledged segments of a link, so that a call waits behind little data (specification, section 17.4).
 
+import { FlightLimit, MIN_LIMIT } from "./limit.js";
 import { PROTOCOL } from "../base/limits.js";
 
-const [MIN_LIMIT, FIRST_LIMIT, MAX_SEGMENT] = [8 << 10, 64 << 10, 64 << 10];
-/** Milliseconds of jitter that are tolerated while the limit is small. */
-const [SLACK, SMALL_LIMIT] = [50, 512 << 10];
+const MAX_SEGMENT = 64 << 10;
 /** Estimated bytes of bookkeeping for one segment. */
 const SEGMENT_COST = 1024;
 
-/** @typedef {{ bytes: number, sentAt: number, isLimitInUse: boolean }} Ticket One unacknowledged segment. */
+/** @typedef {{ bytes: number, size: number, sentAt: number }} Ticket One unacknowledged segment: the bytes of its data and its message. */
 
 export class Flight {
-  limit = FIRST_LIMIT;
+  #limit = new FlightLimit();
   #bytes = 0;
+  #size = 0;
   #count = 0;
-  #shortestRoundTrip = Infinity;
   #maxBytes;
   #maxCount;
 
@@ -26,39 +25,47 @@ export class Flight {
     this.#maxCount = Math.min(queueMaxCount / 4, PROTOCOL.sendWindow / 2);
   }
 
-  /** The most data that one segment may carry. */
-  get segmentBytes() {
-    return Math.min(Math.floor(this.limit / 8), MAX_SEGMENT);
-  }
-
   get allocated() {
-    return this.#bytes + SEGMENT_COST * this.#count;
+    return this.#size + SEGMENT_COST * this.#count;
   }
 
   /**
-   * @param {number} bytes The size of another message.
-   * @param {number} freeMemory A link takes a small part of it, since many may leave their segments unacknowledged.
+   * Returns the most data that one segment may carry.
+   * @param {number} relayWindow
    */
-  hasRoom(bytes, freeMemory) {
-    if (this.#count === 0) return true;
-    const isWithinLimits = this.#count + 1 <= this.#maxCount && this.#bytes + bytes <= Math.min(this.limit, this.#maxBytes);
-    return isWithinLimits && this.allocated + bytes <= freeMemory / 24;
+  segmentBytes(relayWindow) {
+    const limit = Math.min(this.#limit.bytes, Math.max(relayWindow, MIN_LIMIT));
+    return Math.min(Math.floor(limit / 8), MAX_SEGMENT);
   }
 
   /**
-   * @param {number} bytes
+   * @param {{ bytes: number, size: number }} segment
+   * @param {number} freeMemory A link takes a small part of it, since many may leave their segments unacknowledged.
+   * @param {number} relayWindow
+   */
+  hasRoom({ bytes, size }, freeMemory, relayWindow) {
+    if (this.#count === 0) return true;
+    // Without the envelopes, a first window leaves in one flight.
+    if (this.#count + 1 > this.#maxCount || this.#bytes + bytes > this.#limit.bytes) return false;
+    return this.#size + size <= Math.min(this.#maxBytes, relayWindow) && this.allocated + size <= freeMemory / 24;
+  }
+
+  /**
+   * @param {{ bytes: number, size: number }} segment
    * @param {number} now
    * @returns {Ticket}
    */
-  add(bytes, now) {
+  add({ bytes, size }, now) {
     this.#bytes += bytes;
+    this.#size += size;
     this.#count += 1;
-    return { bytes, sentAt: now, isLimitInUse: this.#isLimitInUse };
+    return { bytes, size, sentAt: now };
   }
 
   /** @param {Ticket} ticket */
-  remove({ bytes }) {
+  remove({ bytes, size }) {
     this.#bytes -= bytes;
+    this.#size -= size;
     this.#count -= 1;
   }
 
@@ -67,21 +74,11 @@ export class Flight {
    * @param {number} now
    */
   handleAck(ticket, now) {
-    const roundTrip = now - ticket.sentAt;
-    this.#shortestRoundTrip = Math.min(this.#shortestRoundTrip, roundTrip);
-    const isTimely = roundTrip <= 2 * this.#shortestRoundTrip + (this.limit < SMALL_LIMIT ? SLACK : 0);
-    if (!isTimely) this.limit = Math.max(this.limit - ticket.bytes / 2, MIN_LIMIT);
-    else if (ticket.isLimitInUse || this.#isLimitInUse) this.limit += ticket.bytes;
+    this.#limit.handleAck(ticket, now);
     this.remove(ticket);
   }
 
   handleDisconnect() {
-    this.limit = Math.max(Math.min(this.limit / 2, FIRST_LIMIT), MIN_LIMIT);
-    // The next connection may take a longer route.
-    this.#shortestRoundTrip = Infinity;
-  }
-
-  get #isLimitInUse() {
-    return 2 * this.#bytes >= this.limit;
+    this.#limit.handleDisconnect();
   }
 }

@@ -3,7 +3,7 @@
 
 import { Pages } from "./pages.js";
 import { Reorder } from "./reorder.js";
-import { END, PREFIX, RESET, parsePrefix } from "../wire/segment.js";
+import { BLOCKED, END, PREFIX, RESET, parsePrefix } from "../wire/segment.js";
 
 const MAX_GAPS = 4096;
 
@@ -19,6 +19,8 @@ export class Inflow {
   received = 0;
   /** The offset after the last byte that has arrived. */
   #highest = 0;
+  /** Whether the sender has reported that those bytes have used up its credit. */
+  #isSenderBlocked = false;
   /** @type {{ offset: number, flag: number } | undefined} */
   #end;
   #maxItemBytes;
@@ -47,9 +49,9 @@ export class Inflow {
     return this.#end?.offset === this.received ? this.#end.flag : undefined;
   }
 
-  /** Whether the bytes so far have no gap, and end with an item. */
+  /** Whether the bytes so far have no gap, also before an announced end, and end with an item. */
   get isWhole() {
-    return this.#complete === this.#highest;
+    return this.#complete === Math.max(this.#highest, this.#end?.offset ?? 0);
   }
 
   /**
@@ -64,13 +66,20 @@ export class Inflow {
     if (flag && end > credit) return "an end beyond the credit";
     if (flag && this.#end && (this.#end.offset !== end || this.#end.flag !== flag)) return "two different ends";
     if (flag) this.#end = { offset: end, flag };
-    if (data.length > 0) this.#highest = Math.max(this.#highest, end);
+    if (data.length > 0 && end > this.#highest) [this.#highest, this.#isSenderBlocked] = [end, (flags & BLOCKED) !== 0];
     if (this.#end && this.#highest > this.#end.offset) return "data beyond the end";
     const start = Math.max(offset, this.received);
     if (start < end) this.#insert(start, data.subarray(start - offset), credit);
     if (this.#ahead && this.#ahead.gaps > MAX_GAPS) return "too many gaps";
     if (this.#length > this.#maxItemBytes) return "an item above the size limit";
     return this.ending === END && !this.isWhole ? "an end within an item" : undefined;
+  }
+
+  /** Returns whether the last new data had `BLOCKED`, but only once for each such segment. */
+  takeBlocked() {
+    const isBlocked = this.#isSenderBlocked;
+    this.#isSenderBlocked = false;
+    return isBlocked;
   }
 
   /** Removes and returns the next item, if it is complete. */

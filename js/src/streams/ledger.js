@@ -13,7 +13,12 @@ const PAIR_COST = 8 << 10;
 const BUFFERS = 1 / 8;
 /** The unused credit that all apps compete for. */
 const COMMON_CREDIT = 1 / 16;
-/** The unused credit that they divide equally. */
+/**
+ * The unused credit up to which streams get windows ahead of their need, which they keep if they then fall quiet. It is a quarter of what
+ * first windows may take.
+ */
+const SPARE_CREDIT = 1 / 128;
+/** The unused credit that all apps divide equally. */
 const OWN_CREDIT = 1 / 256;
 /** The fixed cost of this app's own pairs. */
 const CALLS = 3 / 8;
@@ -51,6 +56,8 @@ export class Share {
   pairs = 0;
   buffered = 0;
   unusedCredit = 0;
+  /** The largest window that one of them was widened to. */
+  widestWindow = 0;
 
   /** @param {Ledger} ledger */
   constructor(ledger) {
@@ -108,11 +115,16 @@ export class Allowance {
 
   /** Credit cannot be taken back, so streams that may never be used get only half of each limit. */
   get firstWindow() {
-    return Math.min(this.#window(1 / 2), FIRST_WINDOW);
+    const remembered = Math.min(this.#share.widestWindow, Math.floor(this.#spareCredit / 8));
+    return Math.min(this.#window(1 / 2), Math.max(remembered, FIRST_WINDOW));
   }
 
   get window() {
     return this.#window(1);
+  }
+
+  get widenedWindow() {
+    return Math.min(this.window, Math.floor(this.#spareCredit / 2));
   }
 
   /** How far the credit for a large item may be ahead of its bytes. */
@@ -124,6 +136,11 @@ export class Allowance {
   get readAhead() {
     const used = this.#ledger.memory.total + this.#share.buffered;
     return Math.max(portion(BUFFERS * this.#max, used), this.#ownBuffer(this.#ownShare), MIN_WINDOW);
+  }
+
+  /** @param {number} window A widened one, with which the link's later streams start. */
+  rememberWindow(window) {
+    this.#share.widestWindow = Math.max(this.#share.widestWindow, window);
   }
 
   /**
@@ -169,6 +186,10 @@ export class Allowance {
   /** The link's own credit counts twice, so that it leaves half to the others. */
   get #competingCredit() {
     return this.#ledger.unusedCredit + this.#share.unusedCredit - 2 * this.#unusedCredit;
+  }
+
+  get #spareCredit() {
+    return SPARE_CREDIT * this.#max - this.#competingCredit;
   }
 
   get #ownShare() {

@@ -165,22 +165,25 @@ export class Multiplexer {
   }
 
   get #segmentBytes() {
-    return Math.max(Math.min(this.#flight.segmentBytes, this.#sender.maxMessageBytes - this.#envelope), 1);
+    const { relayWindow, maxMessageBytes } = this.#sender;
+    return Math.max(Math.min(this.#flight.segmentBytes(relayWindow), maxMessageBytes - this.#envelope), 1);
   }
 
-  get #hasRoom() {
-    return this.#link.state === "online" && this.#flight.hasRoom(this.#segmentBytes + this.#envelope, this.#share.ledger.room);
+  /** @param {number} bytes The data of the next segment. */
+  #hasRoom(bytes) {
+    if (this.#link.state !== "online") return false;
+    return this.#flight.hasRoom({ bytes, size: bytes + this.#envelope }, this.#share.ledger.room, this.#sender.relayWindow);
   }
 
   #flush() {
     for (const id of this.#cancels) {
-      if (!this.#hasRoom) return;
+      if (!this.#hasRoom(0)) return;
       this.#cancels.delete(id);
       this.#send({ flags: CANCEL, id, credit: 0, offset: 0, data: NO_DATA }, (reason) => reason && reason !== "too-large" && this.cancel(id));
     }
     // A pair that has more to send goes to the back of the set, where this loop finds it again.
     for (const pair of this.#due) {
-      if (!this.#hasRoom) return;
+      if (!this.#hasRoom(Math.min(pair.outflow.dueBytes, this.#segmentBytes))) return;
       this.#due.delete(pair);
       if (pair.isDue) this.#takeTurn(pair);
     }
@@ -204,7 +207,7 @@ export class Multiplexer {
    */
   #send(segment, onsettled) {
     const { id, bytes, t } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, encodeSegment(segment));
-    const ticket = this.#flight.add(bytes.length, performance.now());
+    const ticket = this.#flight.add({ bytes: segment.data.length, size: bytes.length }, performance.now());
     this.#inFlight.add(id);
     this.#account();
     /** @param {string} [reason] */

@@ -2,7 +2,7 @@
 // The sending half of a stream: turns items into the content of segments, within the credit (specification, sections 17.2 and 17.3).
 
 import { Pages } from "./pages.js";
-import { END, RESET, encodePrefix } from "../wire/segment.js";
+import { BLOCKED, END, RESET, encodePrefix } from "../wire/segment.js";
 
 /** @typedef {import("../wire/segment.js").Content} Content */
 
@@ -26,6 +26,11 @@ export class Outflow {
   get isDue() {
     if (this.isStopped) return false;
     return this.#lost.length > 0 || this.#unsent.start < this.#sendable || (this.#dueEnding !== 0 && this.#unsent.start === this.#unsent.end);
+  }
+
+  /** The data that `poll` would return without a limit. */
+  get dueBytes() {
+    return this.#lost[0]?.data.length ?? this.#sendable - this.#unsent.start;
   }
 
   /** Includes the content that awaits an ACK or another attempt. */
@@ -69,6 +74,11 @@ export class Outflow {
     this.#dueEnding = ending;
   }
 
+  /** Takes back an ending that has not been sent. */
+  withdrawEnding() {
+    this.#dueEnding = 0;
+  }
+
   /** Discards all that has not been delivered. */
   stop() {
     this.isStopped = true;
@@ -83,9 +93,10 @@ export class Outflow {
    */
   poll(maxBytes) {
     const { offset, data } = this.#lost.length > 0 ? this.#takeLost(maxBytes) : this.#takeUnsent(maxBytes);
-    const flags = !this.isStopped && offset + data.length === this.#unsent.end ? this.#dueEnding : 0;
-    this.#dueEnding &= ~flags;
-    return { flags, offset, data };
+    const end = offset + data.length;
+    const ending = !this.isStopped && end === this.#unsent.end ? this.#dueEnding : 0;
+    this.#dueEnding &= ~ending;
+    return { flags: ending || (data.length > 0 && end === this.#credit ? BLOCKED : 0), offset, data };
   }
 
   /** @param {number} credit */

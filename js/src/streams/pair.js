@@ -5,7 +5,7 @@ import { Credit } from "./credit.js";
 import { StreamError } from "../base/error.js";
 import { Inflow } from "./inflow.js";
 import { Outflow } from "./outflow.js";
-import { CANCEL, STOP, WORKER } from "../wire/segment.js";
+import { CANCEL, END, RESET, STOP, WORKER } from "../wire/segment.js";
 
 /** @typedef {import("../wire/segment.js").Segment} Segment */
 
@@ -26,6 +26,8 @@ export class Pair {
   isClosed = false;
   /** Whether the peer has sent or acknowledged a segment. */
   isConfirmed = false;
+  /** Whether the incoming stream has arrived up to its `END`, without a violation. */
+  hasReceivedAll = false;
   /** @type {StreamError | undefined} Why the streams cannot continue. */
   failure;
   /** @type {((error: StreamError) => void) | undefined} */
@@ -170,9 +172,11 @@ export class Pair {
       return this.oncancel?.();
     }
     this.hasStarted = this.isConfirmed = true;
-    // Only the response ends the output.
-    const violation = this.inflow?.handleContent(this.isWorker ? segment : { ...segment, flags: 0 }, this.credit);
+    // Only the response fails the output. A worker's reset still overrides its end, so that it cannot pass for a success.
+    const content = !this.isWorker && segment.flags & RESET ? { ...segment, flags: segment.flags & ~(END | RESET) } : segment;
+    const violation = this.inflow?.handleContent(content, this.credit);
     if (violation) return this.fail(new StreamError("violation", `the sender of the stream violated the protocol: ${violation}`));
+    this.hasReceivedAll ||= this.inflow?.ending === END;
     if (this.inflow) this.#credit.handleContent();
     this.outflow.handleCredit(segment.credit);
     if (segment.flags & STOP && !this.outflow.isStopped) {

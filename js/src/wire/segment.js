@@ -6,7 +6,7 @@ export const OPEN = "NApp.stream";
 /** The parent id of a signal that carries a segment. */
 export const SEGMENT = "ffffffff-ffff-8ffc-8000-000000000001";
 
-export const [WORKER, END, RESET, STOP, CANCEL] = [1, 2, 4, 8, 16];
+export const [WORKER, END, RESET, STOP, CANCEL, BLOCKED] = [1, 2, 4, 8, 16, 64];
 
 /** Bytes of the length that precedes each item. */
 export const PREFIX = 4;

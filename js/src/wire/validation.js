@@ -99,6 +99,8 @@ const PAYLOADS = {
 };
 
 const PEER = schema({}, { instance: isId, link: isId, session: isId, wire: isCount, maxMessageBytes: isCount, decl: isRecord });
+/** These are apart, because an invalid one is ignored. */
+const GATEWAY = schema({}, { relayWindow: isCount });
 const UNREGISTER = schema({ link: isId }, { started: isIds });
 const OPEN_REQUESTS = schema({ open: isIds, until: Number.isFinite });
 
@@ -181,7 +183,8 @@ export function parsePeer(payload, maxDeclBytes) {
   /** @type {Check} */
   const isEntries = (list) => Array.isArray(list) && list.every((entry) => isRecord(entry) && isString(entry.name));
   if (!Object.values(decl).every(isEntries)) return { refusal: "malformed" };
-  return isWithin(decl, maxDeclBytes) ? { peer: { ...peer, decl, isGateway: payload.isGateway === true } } : { refusal: "limit-reached" };
+  if (!isWithin(decl, maxDeclBytes)) return { refusal: "limit-reached" };
+  return { peer: { ...peer, ...pick(payload, GATEWAY), decl, isGateway: payload.isGateway === true } };
 }
 
 /**

@@ -1,10 +1,11 @@
 // A peer that writes its segments by hand, as its plan says.
 
-import { CANCEL, NO_DATA, PREFIX, WORKER, encodePrefix } from "../../src/wire/segment.js";
+import { BLOCKED, CANCEL, NO_DATA, PREFIX, WORKER, encodePrefix } from "../../src/wire/segment.js";
 
-const MAX_SEGMENT = 60_000;
+const [MAX_SEGMENT, FIRST_WINDOW] = [60_000, 65_536];
 const NOISE = new Uint8Array(1 << 20).map((_, at) => (at * at + (at >> 9)) % 251);
 const BYTE = Uint8Array.of(0);
+const SMALL_ITEM = Buffer.concat([encodePrefix(200)], PREFIX + 200);
 /** Rounds until the ACK timeout. */
 const ACK_ROUNDS = 400;
 
@@ -66,7 +67,7 @@ export class Peer {
     this.flows.set(pair.id, flow);
     if (pair.isClosed) return this.#close(flow);
     if (this.plan.conduct === "deaf") this.link.write(pair);
-    else this.link.read(pair, (item) => this.#checkItem(flow, item));
+    else this.link.read(pair, (item) => this.plan.conduct === "blocked" || this.#checkItem(flow, item));
   }
 
   #close({ pair, id }) {
@@ -97,19 +98,21 @@ export class Peer {
     let allowance = this.plan.bytesPerRound;
     for (const flow of this.flows.values()) {
       for (let count; (count = Math.min(Math.min(flow.credit, this.#content.length) - flow.sent, allowance, MAX_SEGMENT)) > 0; allowance -= count) {
-        segments.push({ id: flow.id, offset: flow.sent, data: this.#content.subarray(flow.sent, (flow.sent += count)) });
+        const flags = this.plan.setsBlocked && flow.sent + count === flow.credit ? BLOCKED : 0;
+        segments.push({ flags, id: flow.id, offset: flow.sent, data: this.#content.subarray(flow.sent, (flow.sent += count)) });
       }
     }
     this.isBlocked = this.flows.size > 0 && segments.length === 0;
     for (const segment of this.plan.isDisordered ? segments.reverse() : segments) this.#send(segment);
   }
 
-  /** All but the first three conducts announce an item. With `promise`, nothing follows. */
+  /** All but the first four conducts announce an item. With `promise`, nothing follows. */
   #misbehave(flow) {
     const [{ id, sent, credit }, { conduct, sizes }, { random }] = [flow, this.plan, this.#world];
     if (conduct === "idle") return;
     if (conduct === "deaf") return this.#send({ id, credit: 2 ** 52 });
     if (conduct === "unknownIds") return Array.from({ length: 32 }, () => this.#send({ flags: WORKER, id: 1e6 + this.segmentsSent }));
+    if (conduct === "blocked") return this.#feignBlocked(flow);
     if (sent === credit) return;
     if (sent === 0) {
       this.#send({ id, data: encodePrefix(sizes[0]) });
@@ -127,9 +130,17 @@ export class Peer {
     }
   }
 
-  #send({ flags = this.plan.isWorker ? WORKER : 0, id, credit = 0, offset = 0, data = NO_DATA }) {
+  /** Sends a small item, as if that had used up the credit. */
+  #feignBlocked(flow) {
+    this.#world.expect(flow.pair.credit - flow.sent <= Math.max(16 * flow.sent, FIRST_WINDOW), "a flag alone earns no credit");
+    if (flow.sent + SMALL_ITEM.length > flow.credit) return;
+    this.#send({ flags: BLOCKED, id: flow.id, offset: flow.sent, data: SMALL_ITEM });
+    flow.read = flow.sent += SMALL_ITEM.length;
+  }
+
+  #send({ flags = 0, id, credit = 0, offset = 0, data = NO_DATA }) {
     this.segmentsSent += 1;
     this.bytesSent += data.length;
-    this.link.receive({ flags, id, credit, offset, data });
+    this.link.receive({ flags: flags | (this.plan.isWorker ? WORKER : 0), id, credit, offset, data });
   }
 }

@@ -15,6 +15,8 @@ const honest = (largest) => record({
   sizes: fc.array(fc.oneof(oneOf(300, 70_000, largest), fc.integer({ min: 1, max: largest })), { minLength: 1, maxLength: 2 }),
   bytesPerRound: oneOf(20_000, Infinity, Infinity),
   isDisordered: oneOf(false, false, true),
+  /** Earlier releases do not. */
+  setsBlocked: oneOf(false, true, true),
   /** It neither sends nor receives for so long, once it has sent that part of its bytes. */
   outage: record({ rounds: oneOf(0, 0, 10, 90), percent: fc.nat(99) }),
 });
@@ -22,7 +24,7 @@ const honest = (largest) => record({
 /** `Peer` describes the conducts. The traffic is small beside the memory: a peer that does fill it is evicted. */
 const hostile = (memoryMax) => record({
   ...common,
-  conduct: oneOf("idle", "promise", "promise", "farByte", "scatter", "trickle", "churn", "unknownIds", "deaf"),
+  conduct: oneOf("idle", "promise", "promise", "farByte", "scatter", "trickle", "churn", "unknownIds", "deaf", "blocked"),
   streams: memoryMax > 2 * MIB ? oneOf(1, 4, 24) : oneOf(1, 3),
   sizes: oneOf(2, 2, 3, 8, 32, 100).map((divisor) => [Math.floor(memoryMax / divisor)]),
   segments: fc.constant(memoryMax > 2 * MIB ? 200 : 50),

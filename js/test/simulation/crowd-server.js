@@ -32,6 +32,7 @@ export class Server {
 export class ServerLink {
   state = "online";
   maxMessageBytes = Infinity;
+  relayWindow = Infinity;
   /** The segments that the peer has not received. */
   sent = [];
   /** Bytes of all arrays that incoming segments have made it allocate, whatever it has charged. */

@@ -1,5 +1,9 @@
 // Plays the caller and the handler of one job with streams, and checks what each of them observes against what the other has done.
 
+import { CANCEL, END, STOP } from "../../src/wire/segment.js";
+
+/** The causes of failure that may follow the end of an output: the request or its link has ended without the worker's response. */
+const LOSSES = ["timeout", "peer-gone", "session-lost"];
 /** Bytes that differ with the job, the item and the position. */
 const NOISE = Uint8Array.from({ length: 10_000 }, (_, at) => (at * at + (at >> 3)) % 251);
 
@@ -67,6 +71,10 @@ export class CheckedJob {
   #hasReadFailed = false;
   #isCalling = true;
   #isHandling = false;
+  #hasReturned = false;
+  /** Whether the worker has set `end`, and whether the caller's loop has ended by itself. */
+  #hasSetEnd = false;
+  #hasReadAll = false;
 
   constructor(world, plan, number) {
     [this.#world, this.#plan, this.number] = [world, plan, number];
@@ -90,6 +98,8 @@ export class CheckedJob {
     this.#handle = job;
     try {
       await this.#output.consume(form === "parts" ? partsOf(job) : job);
+      this.#hasReadAll = !this.#output.hasReaderLeft;
+      if (this.#hasReadAll) this.expect(this.#hasSucceeded, "17.5.2: an output ends normally only if its handler has succeeded");
       this.#checkSuccess(await job.response());
     } catch (error) {
       this.#checkFailure(error);
@@ -121,10 +131,28 @@ export class CheckedJob {
       yield* this.#output.produce(this.#plan.form === "parts" ? Infinity : host.peerWindow);
       const error = await reading;
       if (error && !this.#plan.ignoresErrors) throw error;
+      this.#hasReturned = true;
       return this.number;
     } finally {
       Promise.resolve(reading).then(() => (this.#isHandling = false));
     }
+  }
+
+  handleWorkerSegment({ flags }) {
+    if (!(flags & END)) return;
+    this.#hasSetEnd = true;
+    this.expect(this.#hasSucceeded, "17.5.2: a worker sets `end` only for a success");
+  }
+
+  handleCallerSegment({ flags }) {
+    const isNeedless = flags & (STOP | CANCEL) && this.#hasReadAll && this.#isCalling;
+    this.expect(!isNeedless || this.#mayBeLost, "17.5.2: a caller that has the whole output neither stops nor cancels it");
+  }
+
+  handleResponse({ isOk }) {
+    // After `stop`, the output is never acknowledged.
+    const isExcused = this.#mayBeLost || (this.#output.hasReaderLeft && this.excuses.has("aborted"));
+    this.expect(isOk || !this.#hasSetEnd || isExcused, "17.5.3: a success stands once the worker has set `end`");
   }
 
   log(text) {
@@ -135,6 +163,14 @@ export class CheckedJob {
     if (!holds) this.#world.violate(`job ${this.number} violates ${rule}`);
   }
 
+  get #hasSucceeded() {
+    return this.#hasReturned && !this.#hasReadFailed;
+  }
+
+  get #mayBeLost() {
+    return LOSSES.some((cause) => this.excuses.has(cause));
+  }
+
   #checkSuccess(result) {
     this.log("succeeds");
     this.expect(result === this.number && !this.#hasReadFailed, "17.5.3: a job succeeds only if its streams were not cut short");
@@ -143,6 +179,7 @@ export class CheckedJob {
   #checkFailure(error) {
     const [input, output, cause] = [this.#input, this.#output, error.kind ?? error.reason];
     this.log(`fails: ${cause}, ${error.message}`);
+    this.expect(!this.#hasReadAll || LOSSES.includes(cause), "17.5.2: no failure follows a complete output");
     const isPlanned = error.message === "planned" && (input.hasSourceFailed || output.hasSourceFailed);
     const isStopped = cause === "stopped" && output.hasReaderLeft;
     this.expect(isPlanned || isStopped || this.excuses.has(cause), "17: a stream completes while its link lives");

@@ -4,6 +4,7 @@
 import { Simulator, cut } from "./simulator.js";
 import { WebChannel } from "../../src/transport/channel.js";
 import { PROTOCOL } from "../../src/base/limits.js";
+import { OPEN, SEGMENT, WORKER, parseSegment } from "../../src/wire/segment.js";
 import { NApp } from "../../nacp.js";
 import { Gateway } from "./gateway.js";
 import { CheckedJob } from "./stream-oracle.js";
@@ -17,6 +18,8 @@ const LISTED_ID_BYTES = 2 * PROTOCOL.maxIdBytes;
 export class StreamWorld extends Simulator {
   #hosts = {};
   jobs = this.plan.jobs.map((plan, number) => new CheckedJob(this, plan, number));
+  /** The jobs with streams, by the ids of their requests and of their pairs. */
+  #jobsById = new Map();
 
   /** Throws at the first violation, with the trace. */
   async run() {
@@ -34,6 +37,15 @@ export class StreamWorld extends Simulator {
     }
     await this.#require("17: every job ends, and closes its sources", areOver);
     await this.#require("17.7: a job that has ended holds no memory", () => this.#all((host) => host.isIdle));
+  }
+
+  /** Shows the oracle a message that an app sends. */
+  observe({ type, id, meta, payload }) {
+    if (meta.target === OPEN) for (const key of [id, payload[0].id]) this.#jobsById.set(key, this.jobs[payload[1]]);
+    if (type === "response") this.#jobsById.get(meta.parentId)?.handleResponse(meta);
+    if (meta.parentId !== SEGMENT) return;
+    const segment = parseSegment(payload);
+    this.#jobsById.get(segment.id)[segment.flags & WORKER ? "handleWorkerSegment" : "handleCallerSegment"](segment);
   }
 
   #all(holds) {
@@ -79,9 +91,15 @@ export class StreamWorld extends Simulator {
   }
 }
 
-/** Shows the oracle what has arrived. */
+/** Shows the oracle what has arrived, and what is sent. */
 class ObservedApp extends NApp {
   lastDecoded;
+  onencode;
+
+  encode(message) {
+    this.onencode(message);
+    return super.encode(message);
+  }
 
   decode(bytes, budget) {
     return (this.lastDecoded = super.decode(bytes, budget));
@@ -139,6 +157,7 @@ class Host {
     const { limits, atMost, gateway } = world.plan;
     const app = (this.#app = new ObservedApp(name, { ...SETTINGS, limits: limits[name] }));
     app.open = (address, signal) => world.network.dial(this, address, signal);
+    app.onencode = (message) => world.observe(message);
     app.onwarning = ({ reason }) => world.log(`${name} warns: ${reason}`);
     app.onlink = (link) => {
       world.log(`${name} has ${link.app} ${link.state}`);

@@ -1,0 +1,76 @@
+// @ts-check
+// How many bytes of segments one link may leave unacknowledged (specification, rule 17.4.3).
+//
+// Too few leave a long path idle, and too many queue up ahead of the link's calls. A rising delay shows a round trip too late to stop a
+// limit that doubles, so this one follows a measured rate.
+
+export const MIN_LIMIT = 8 << 10;
+const [FIRST_LIMIT, MAX_LIMIT] = [64 << 10, 16 << 20];
+/** Milliseconds of jitter that are tolerated for so much of the limit, so that a short, noisy link keeps its throughput. */
+const [SLACK, SMALL_LIMIT] = [50, 512 << 10];
+/** How far the limit may exceed a round's bytes. A short burst can pass a shaper far above its rate. */
+const MAX_GAIN = 16;
+/** The round trips in which TCP's own window may be what delays an ACK. */
+const SLOW_START = 10;
+
+/** @typedef {{ bytes: number, sentAt: number }} Sample An acknowledged segment. Only its data counts. */
+
+export class FlightLimit {
+  bytes = FIRST_LIMIT;
+  #shortestRoundTrip = Infinity;
+  /** The bytes of the segment that took so long. */
+  #shortestBytes = 0;
+  /** When the connection's first data was acknowledged. */
+  #firstDataAt = Infinity;
+  /** When the round's first segment was sent and when it was acknowledged, and the bytes acknowledged since. */
+  #round = { sentAt: -Infinity, beganAt: -Infinity, bytes: 0 };
+
+  /**
+   * @param {Sample} segment
+   * @param {number} now
+   */
+  handleAck(segment, now) {
+    this.#measure(segment, now);
+    const [roundTrip, shortest] = [now - segment.sentAt, this.#shortestRoundTrip];
+    const [target, relaxedTarget] = [2 * shortest, shortest + Math.max(shortest, SLACK)];
+    const isStarting = now - this.#firstDataAt < SLOW_START * shortest;
+    if (isStarting || roundTrip <= (this.bytes < SMALL_LIMIT ? relaxedTarget : target)) {
+      this.bytes = Math.max(this.bytes, Math.min(this.#carried(relaxedTarget, now), SMALL_LIMIT), Math.min(this.#carried(target, now), MAX_LIMIT));
+    } else if (this.bytes > MIN_LIMIT) {
+      this.bytes = Math.max(this.bytes - segment.bytes / 2, MIN_LIMIT);
+    } else {
+      // So little data cannot have caused the delay, so the path has changed.
+      [this.#shortestRoundTrip, this.#shortestBytes] = [roundTrip, segment.bytes];
+    }
+  }
+
+  handleDisconnect() {
+    this.bytes = Math.max(Math.min(this.bytes / 2, FIRST_LIMIT), MIN_LIMIT);
+    // The next connection may take a longer route.
+    this.#shortestRoundTrip = this.#firstDataAt = Infinity;
+  }
+
+  /**
+   * @param {Sample} segment
+   * @param {number} now
+   */
+  #measure({ bytes, sentAt }, now) {
+    if (now - sentAt < this.#shortestRoundTrip) [this.#shortestRoundTrip, this.#shortestBytes] = [now - sentAt, bytes];
+    if (bytes > 0) this.#firstDataAt = Math.min(this.#firstDataAt, now);
+    if (sentAt >= this.#round.beganAt) this.#round = { sentAt, beganAt: now, bytes: 0 };
+    this.#round.bytes += bytes;
+  }
+
+  /**
+   * Returns the bytes that the path carries in some milliseconds. The round is timed from its sending, so bunched ACKs do not inflate this.
+   * @param {number} time
+   * @param {number} now
+   */
+  #carried(time, now) {
+    const { sentAt, bytes } = this.#round;
+    // The shortest round trip includes the time of its own segment's bytes. Counting them would overstate the rate of a short round.
+    const [extraBytes, extraTime] = [bytes - this.#shortestBytes, now - sentAt - this.#shortestRoundTrip];
+    if (extraBytes <= 0) return 0;
+    return Math.min(extraTime > 0 ? (extraBytes * time) / extraTime : Infinity, MAX_GAIN * bytes);
+  }
+}
