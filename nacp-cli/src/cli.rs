@@ -41,7 +41,7 @@ const PAGE: &str = "\
   nacp-cli probe 127.0.0.1:7420       test its health and diagnose failures
 
 \x1b[1mCommands\x1b[0m, each with examples in nacp-cli COMMAND --help
-  look   probe ls jobs logs result console spool
+  look   probe watch ls jobs logs result console spool
   talk   call sub emit pause resume abort retry start signal
   batch  submit queues results priority delete
   run    serve gateway hub work mcp keys
@@ -122,6 +122,7 @@ pub(crate) enum Command {
     Abort(steer::AbortArgs),
     Signal(signal::SignalArgs),
     Sub(sub::SubArgs),
+    Watch(watch::WatchArgs),
     Emit(emit::EmitArgs),
     Serve(serve::ServeArgs),
     #[cfg(feature = "server")]
@@ -145,13 +146,14 @@ pub(crate) enum Command {
     Decode(decode::DecodeArgs),
     Ping(ping::PingArgs),
     Top(top::TopArgs),
-    Watch(watch::WatchArgs),
 }
 
 /// A command that other programs depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Service {
     TestServer,
+    /// `serve --watch`.
+    WatchedServer,
     /// A gateway or a hub, which takes its identity from a configuration file.
     Configured,
     Worker,
@@ -162,6 +164,7 @@ enum Service {
 impl Command {
     const fn service(&self) -> Option<Service> {
         match self {
+            Self::Serve(args) if args.watch => Some(Service::WatchedServer),
             Self::Serve(_) => Some(Service::TestServer),
             #[cfg(feature = "server")]
             Self::Gateway(_) | Self::Hub(_) => Some(Service::Configured),

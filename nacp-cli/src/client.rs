@@ -8,6 +8,7 @@ pub(crate) mod dial;
 pub(crate) mod flood;
 pub(crate) mod job_key;
 pub(crate) mod jobs;
+pub(crate) mod numbered;
 pub(crate) mod offers;
 pub(crate) mod options;
 pub(crate) mod probe;

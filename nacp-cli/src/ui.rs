@@ -3,6 +3,7 @@
 pub(crate) mod blocking;
 pub(crate) mod cleanup;
 pub(crate) mod confirm;
+pub(crate) mod depth;
 pub(crate) mod interrupt;
 pub(crate) mod keys;
 pub(crate) mod latency;

@@ -30,6 +30,8 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("nacp-cli hub --store jobs.redb --job summarize", "python/tests/test_docs.py", "^nacp-cli (hub .*)"),
     ("nacp-cli probe 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli probe 127.0.0.1:7420"),
     ("nacp-cli serve 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli serve 127.0.0.1:7420"),
+    ("nacp-cli serve --watch ", "nacp-cli/tests/cli/lifecycle_guide.rs", "Window::open(serve, "),
+    ("nacp-cli watch --as client --messages", "nacp-cli/tests/cli/lifecycle_guide.rs", "Window::open(watch, "),
     ("node js/examples/reports/backend.js ", "js/test/example.test.js", "launch(t, \"backend.js\""),
     ("node js/examples/reports/worker.js ", "js/test/example.test.js", "launch(t, \"worker.js\""),
     ("npm ci && npm run lint && npm test", ".ci/run", "npm test"),

@@ -29,6 +29,10 @@ pub(super) fn init(global: &GlobalArgs, service: Option<Service>) {
         0 if service == Some(Service::Worker) && !global.quiet => {
             "nacp=warn,nacp_link::out=error,nacp_jobs::worker::transition=error,nacp_store::file=info"
         }
+        // It prints the warnings of its links itself.
+        0 if service == Some(Service::WatchedServer) && !global.quiet => {
+            "nacp=warn,nacp_link::out=error,nacp_store::file=info"
+        }
         // A hub prints the warnings about its schedules itself, also as a standby and with `--check`.
         0 if is_server && !global.quiet => {
             "nacp=warn,nacp_jobs::schedule=error,nacp_jobs::hub::storage::format=info,nacp_store::file=info"

@@ -19,7 +19,7 @@ use crate::client::dial::CONNECT_TIMEOUT;
 use crate::client::target::{address_to_dial, address_to_listen_on};
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
-use crate::ui::keys::Keys;
+use crate::ui::keys::{Keys, next_key};
 use crate::ui::output::Output;
 use crate::value::duration::duration;
 use faults::Faults;
@@ -123,7 +123,7 @@ pub(crate) async fn run(
             biased;
             () = interrupt.times(1) => return Err(Failure::interrupted("proxy").into()),
             Some(record) = news.recv() => tell(&record, output)?,
-            key = next(&mut keys) => {
+            key = next_key(&mut keys) => {
                 let mut now = None;
                 faults.send_modify(|faults| now = faults.press(key));
                 if let Some(now) = now {
@@ -215,11 +215,4 @@ fn tell(record: &Record, output: &mut Output) -> std::io::Result<()> {
         }
     }
     output.record("proxy-event", record)
-}
-
-async fn next(keys: &mut Option<Keys>) -> char {
-    match keys {
-        Some(keys) => keys.next().await,
-        None => std::future::pending().await,
-    }
 }

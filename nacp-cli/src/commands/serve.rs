@@ -4,15 +4,21 @@ mod abilities;
 mod countdown;
 mod flood;
 mod friend;
+mod lifecycle;
+mod queues;
+mod record;
+mod reports;
+mod sender;
 mod trouble;
+mod watcher;
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use nacp::proto::AppId;
-use nacp::{Cause, Certificates, LinkChange, NApp, OverflowPolicy};
-use serde::Serialize;
+use nacp::{Cause, Certificates, LinkChange, LinkWatch, NApp};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::client::target::Place;
@@ -23,16 +29,19 @@ use crate::service::store_file::open_store_file;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::duration::duration;
-use crate::value::overflow::overflow;
 use crate::value::share::share;
 use friend::Friend;
+use lifecycle::LifecycleArgs;
+use record::Record;
 use trouble::Trouble;
+use watcher::Watcher;
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli serve                 on 127.0.0.1:7420, loopback only
   nacp-cli serve '[::]:7420'     for the network, IPv6 and IPv4
   nacp-cli serve 127.0.0.1:0     on a free port, printed on the first line
   nacp-cli serve --store jobs    keyed jobs resume after a restart
+  nacp-cli serve --watch --heartbeat 2s --grace 5s    see links time out
 
 On tls:// with --keys or --ca, clients must present a certificate for their app
 id: see `nacp-cli keys --help`. unix:PATH and, for browsers, ws://HOST:PORT are
@@ -45,7 +54,13 @@ its argument in bytes.
 Jobs: countdown takes {"from":5,"ms":500}, reports each number, and accepts
 pause, resume, abort and a number as input; flood emits events for `bench`; cat
 returns its input stream, for `call cat --pipe`. The server also emits
-clock:tick every second."#;
+clock:tick every second.
+
+--watch prints each link's state changes, warnings and queue depths, instead of
+logging its warnings. Depths are sampled every 100 ms. In a terminal, r sends a
+numbered request to each app and n emits a numbered notify, which
+`nacp-cli watch --messages` receives. Suspend that command with Ctrl-Z to see
+the queues fill."#;
 
 /// Run a test server
 #[derive(Debug, Clone, Args)]
@@ -85,10 +100,6 @@ pub(crate) struct ServeArgs {
     #[arg(long, hide_short_help = true)]
     pub(crate) gateway: bool,
 
-    /// At a full queue: evict-offline (default), wait, evict or strict
-    #[arg(long, value_name = "POLICY", value_parser = overflow, hide_short_help = true)]
-    pub(crate) overflow: Option<OverflowPolicy>,
-
     /// Delay every response
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) latency: Option<Duration>,
@@ -96,21 +107,13 @@ pub(crate) struct ServeArgs {
     /// Fraction of requests to fail: 0.05 or 5%
     #[arg(long, value_name = "SHARE", default_value = "0", value_parser = share)]
     pub(crate) error_rate: f64,
-}
 
-#[derive(Serialize)]
-#[serde(tag = "event", rename_all = "kebab-case")]
-enum Record {
-    Listening {
-        target: String,
-        app: String,
-        address: String,
-    },
-    Link {
-        app: String,
-        state: &'static str,
-        resumed: Option<bool>,
-    },
+    /// Print each link's state, queues and warnings
+    #[arg(long)]
+    pub(crate) watch: bool,
+
+    #[command(flatten)]
+    pub(crate) lifecycle: LifecycleArgs,
 }
 
 pub(crate) async fn run(
@@ -121,9 +124,7 @@ pub(crate) async fn run(
     (args.tls).check_to_listen(&args.own, std::slice::from_ref(&args.listen))?;
     let (tls, is_closed) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
     let builder = NApp::builder(args.own).listen(args.listen).tls(tls);
-    let mut builder = builder
-        .origins(args.origins)
-        .overflow(args.overflow.unwrap_or_default());
+    let mut builder = args.lifecycle.apply_to(builder.origins(args.origins));
     if args.gateway {
         builder = builder.gateway();
     }
@@ -145,15 +146,18 @@ pub(crate) async fn run(
         error_rate: args.error_rate,
     };
     let friend = Friend::start(builder, trouble).await?;
-    let mut changes = friend.node().watch_links();
+    let changes = friend.node().watch_links();
+    let watcher = args
+        .watch
+        .then(|| Watcher::new(friend.node()))
+        .transpose()?;
     let target = friend.target()?;
-    output.human(&target)?;
     let listening = Record::Listening {
         app: friend.node().app_id().as_str().to_owned(),
         address: target.address.to_string(),
         target: target.to_string(),
     };
-    output.record("serve-event", listening)?;
+    listening.print(output)?;
     if !is_closed && !friend.is_private() {
         output
             .notes()
@@ -163,31 +167,41 @@ pub(crate) async fn run(
         "abilities echo, add, sleep, fail, sink; jobs countdown, flood, cat; emits clock:tick \
          every second; Ctrl-C to stop",
     );
+    let printing = async {
+        match watcher {
+            Some(watcher) => watcher.run(output).await,
+            None => note_changes(changes, output).await,
+        }
+    };
+    let stop = tokio::select! {
+        biased;
+        () = interrupt.times(1) => Failure::interrupted("serve").into(),
+        never = tick(friend.node()) => match never {},
+        Err(stop) = printing => stop,
+    };
+    friend.close(interrupt).await;
+    Err(stop)
+}
+
+async fn tick(node: &NApp) -> Infallible {
     let mut ticks = interval(Duration::from_secs(1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut tick = 0_u64;
-    let ended = loop {
-        tokio::select! {
-            biased;
-            () = interrupt.times(1) => break Failure::interrupted("serve").into(),
-            _ = ticks.tick() => {
-                // A number can always be encoded.
-                let _ = friend.node().emit("clock:tick", &tick);
-                tick += 1;
-            }
-            change = changes.next() => match change {
-                None => break Failure::local("serve", "the app has ended").into(),
-                Some(change) => if let Err(error) = told(&change, output) {
-                    break Stop::Output(error);
-                },
-            },
-        }
-    };
-    friend.close(interrupt).await;
-    Err(ended)
+    loop {
+        ticks.tick().await;
+        // A number can always be encoded.
+        let _ = node.emit("clock:tick", &tick);
+        tick += 1;
+    }
 }
 
-fn told(change: &LinkChange, output: &mut Output) -> std::io::Result<()> {
+async fn note_changes(mut changes: LinkWatch, output: &mut Output) -> Result<Infallible, Stop> {
+    loop {
+        note_change(&changes.next().await.ok_or_else(ended)?, output)?;
+    }
+}
+
+fn note_change(change: &LinkChange, output: &mut Output) -> std::io::Result<()> {
     let state = change.state.as_str();
     if output.is_human() {
         let now = if change.cause == Cause::Unregistered {
@@ -197,12 +211,15 @@ fn told(change: &LinkChange, output: &mut Output) -> std::io::Result<()> {
         };
         output.notes().note(format_args!("{} {now}", change.app));
     }
-    output.record(
-        "serve-event",
-        Record::Link {
-            app: change.app.as_str().to_owned(),
-            state,
-            resumed: change.resumed,
-        },
-    )
+    let record = Record::Link {
+        app: change.app.as_str().to_owned(),
+        state,
+        resumed: change.resumed,
+        cause: change.cause.as_str(),
+    };
+    record.print_json(output)
+}
+
+fn ended() -> Failure {
+    Failure::local("serve", "the app has ended")
 }

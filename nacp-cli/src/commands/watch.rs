@@ -1,10 +1,12 @@
 //! Prints each state change of one link.
 
+mod messages;
+
 use std::time::SystemTime;
 
 use clap::Args;
 use nacp::link::Cause;
-use nacp::{LinkChange, LinkState, LinkWatch};
+use nacp::{LinkChange, LinkState};
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};
@@ -14,19 +16,23 @@ use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Format, Output, Tone};
+use messages::Messages;
 
 const EXAMPLES: &str = "\
 Examples:
   nacp-cli watch weather@host:7420       a line for each change, until Ctrl-C
   nacp-cli watch --json host:7420 | jq -r .state
   nacp-cli watch -n 1 host:7420          only the first change
+  nacp-cli watch --messages              also what `serve --watch` sends
 
-It reconnects automatically, and exits with 6 when the link is dropped: the peer
-unregistered, or did not return within the grace period of 120 s.";
+It opens a link to the app, and prints each change of state with its cause:
+online, offline or dropped. It reconnects automatically, and exits with 6 when
+the link is dropped: the app unregistered, or did not return within the grace
+period of 120 s. For the test server's side of its links, use `serve --watch`.";
 
 /// Watch the link to an app: one line per change
 #[derive(Debug, Clone, Args)]
-#[command(hide = true, after_long_help = EXAMPLES)]
+#[command(after_long_help = EXAMPLES)]
 pub(crate) struct WatchArgs {
     /// [APP@]HOST:PORT [default: 127.0.0.1:7420, where `serve` listens]
     #[arg(id = "place", value_name = "TARGET")]
@@ -35,6 +41,10 @@ pub(crate) struct WatchArgs {
     /// Stop after N changes
     #[arg(short = 'n', long, value_name = "N")]
     pub(crate) count: Option<u64>,
+
+    /// Also print the messages that the keys of `serve --watch` send
+    #[arg(long)]
+    pub(crate) messages: bool,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,
@@ -56,11 +66,17 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
+    if args.messages && output.format() == Format::Csv {
+        return Err(Failure::usage("--messages does not support csv output").into());
+    }
     let plan = Plan::new(&args.dial, args.target.as_ref())?;
-    let session = Session::start(&plan, |builder| builder).await?;
-    let session = session.reconnecting();
-    let mut changes = session.node.watch_links();
-    let watching = watch(&session, &plan, &mut changes, args.count, output);
+    let messages = args.messages.then(Messages::new);
+    let session = Session::start(&plan, |builder| match &messages {
+        Some(messages) => messages.add_to(builder),
+        None => builder,
+    });
+    let session = session.await?.reconnecting();
+    let watching = watch(&session, &plan, messages, args.count, output);
     let ended = interrupt.guard("watch", watching).await;
     session.close(interrupt).await;
     ended
@@ -69,15 +85,27 @@ pub(crate) async fn run(
 async fn watch(
     session: &Session,
     plan: &Plan,
-    changes: &mut LinkWatch,
+    mut messages: Option<Messages>,
     count: Option<u64>,
     output: &mut Output,
 ) -> Result<(), Stop> {
-    let peer = session.connect(plan.deadline()).await?;
+    let (mut changes, deadline) = (session.node.watch_links(), plan.deadline());
+    let peer = session.connect(deadline).await?;
+    if let Some(messages) = &mut messages {
+        messages.listen(&session.node, &peer, deadline).await?;
+    }
     output.row(&[&"time", &"app", &"state", &"cause"])?;
     let mut shown = 0;
     while count.is_none_or(|count| shown < count) {
-        let Some(change) = changes.next().await else {
+        let change = tokio::select! {
+            biased;
+            change = changes.next() => change,
+            Some(arrival) = async { Some(messages.as_mut()?.next().await) } => {
+                arrival.print(&now(), output)?;
+                continue;
+            }
+        };
+        let Some(change) = change else {
             return Err(Failure::local("watch", "the node has ended").into());
         };
         if change.app != peer {
@@ -94,13 +122,17 @@ async fn watch(
     Ok(())
 }
 
+fn now() -> String {
+    humantime::format_rfc3339_millis(SystemTime::now()).to_string()
+}
+
 fn show(change: &LinkChange, output: &mut Output) -> std::io::Result<()> {
     let (tone, state) = match change.state {
         LinkState::Online => (Tone::Good, "online"),
         LinkState::Offline => (Tone::Doubtful, "offline"),
         LinkState::Dropped => (Tone::Bad, "dropped"),
     };
-    let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+    let time = now();
     let cause = cause(change.cause);
     let app = &change.app;
     match output.format() {

@@ -39,6 +39,14 @@ impl Keys {
     }
 }
 
+/// The next key; never, without a terminal.
+pub(crate) async fn next_key(keys: &mut Option<Keys>) -> char {
+    match keys {
+        Some(keys) => keys.next().await,
+        None => std::future::pending().await,
+    }
+}
+
 #[cfg(unix)]
 mod unix {
     use std::io::{BufReader, IsTerminal, Read, stdin};

@@ -31,6 +31,7 @@ const DIALLING: &[&[&str]] = &[
     &["abort", "TARGET", "request-1"],
     &["signal", "request-1", "-t", "TARGET"],
     &["sub", "-t", "TARGET", "a:b"],
+    &["watch", "TARGET"],
     &["emit", "-t", "TARGET", "a:b"],
     &["bench", "rtt", "TARGET"],
 ];

@@ -269,6 +269,8 @@ fn a_pattern_that_may_not_be_heard_is_refused_with_its_reason() {
     let run = run(&["sub", "-t", &served.target, "nacp:internal:*:*", "--json"]);
     assert_eq!(run.code, 1, "{run:?}");
     assert_eq!(run.json()["error"]["reason"], "not-exposed");
+    let hint = "subscribe to the app's own events; for its warnings, read its log on standard error, or try `nacp-cli serve --watch`";
+    assert_eq!(run.json()["error"]["hint"], hint);
 }
 
 #[test]

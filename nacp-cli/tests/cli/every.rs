@@ -529,8 +529,9 @@ pub(crate) const FILTERS: [(&str, &str); 21] = [
 #[cfg_attr(windows, ignore = "needs signals")]
 fn as_json_every_command_prints_documents_that_are_described_and_stay_as_they_are() {
     let page = include_str!("../../docs/json.md");
-    // These two are printed in the tests of their commands.
-    let mut met = BTreeSet::from(["nacp-cli/demo/1", "nacp-cli/top-frame/1"].map(str::to_owned));
+    // These are printed in the tests of their commands.
+    let elsewhere = ["demo", "top-frame", "watch-message"];
+    let mut met = BTreeSet::from(elsewhere.map(|name| format!("nacp-cli/{name}/1")));
     let world = World::new();
     // Compiling the filters takes longer than running a command, so it is done once.
     let mut settings = Settings::clone_current();

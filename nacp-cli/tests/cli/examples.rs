@@ -251,6 +251,7 @@ fn carry_out(line: &str, world: &World) -> Run {
         "hub",
         "probe --watch",
         "jobs --watch",
+        "watch",
         "work",
     ];
     if goes_on.iter().any(|command| own.starts_with(command)) {

@@ -15,7 +15,7 @@ fn help(args: &[&str]) -> Run {
 }
 
 /// The commands of 0.1 that the front page does not list.
-pub(crate) const UNLISTED: [&str; 5] = ["check", "decode", "ping", "top", "watch"];
+pub(crate) const UNLISTED: [&str; 4] = ["check", "decode", "ping", "top"];
 
 /// The commands there are, as the program lists them.
 pub(crate) fn commands() -> Vec<String> {

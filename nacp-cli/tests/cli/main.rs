@@ -34,6 +34,8 @@ mod input;
 mod interrupts;
 mod job_keys;
 mod legacy;
+#[cfg(unix)]
+mod lifecycle_guide;
 mod mcp_streams;
 mod mcp_tasks;
 #[cfg(unix)]
@@ -58,6 +60,7 @@ mod tls;
 mod top;
 mod usage;
 mod waiting;
+mod watch;
 #[cfg(windows)]
 mod windows;
 #[cfg(unix)]

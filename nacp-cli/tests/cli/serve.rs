@@ -2,6 +2,10 @@
 
 use std::io::{BufRead, BufReader};
 
+use serde_json::json;
+
+use crate::every::check_fields;
+use crate::support::farm::Daemon;
 use crate::support::{Served, closed_port, command, finish, run, signal};
 
 #[test]
@@ -127,4 +131,42 @@ fn a_unix_socket_is_a_target_like_others() {
     assert_eq!(served.target, format!("nacp-cli-serve@{address}"));
     let probed = run(&["probe", &served.target]);
     assert_eq!(probed.code, 0, "{probed:?}");
+}
+
+#[test]
+fn serve_watch_prints_causes_queues_and_warnings_as_json() {
+    let mut serve = command();
+    serve.args(["serve", "127.0.0.1:0", "--watch", "--json"]);
+    let server = Daemon::start(serve.args(["--queue-max-bytes", "1"]));
+    let listening = server.json();
+    let mut sub = command();
+    sub.args(["sub", "--as", "visitor", "clock:tick", "-t"]);
+    let mut sub = Daemon::start(sub.arg(listening["target"].as_str().unwrap()));
+    sub.line();
+    sub.kill();
+    let next = |event: &str| loop {
+        let mut record = server.json();
+        check_fields(include_str!("../../docs/json.md"), "serve-event", &record);
+        let fields = record.as_object_mut().unwrap();
+        assert_eq!(fields.remove("schema").unwrap(), "nacp-cli/serve-event/1");
+        assert_eq!(fields.remove("app").unwrap(), "visitor");
+        if fields.remove("event").unwrap() == event {
+            break record;
+        }
+    };
+    let online = json!({"state": "online", "resumed": false, "cause": "registered"});
+    assert_eq!(next("link"), online);
+    let offline = json!({"state": "offline", "resumed": null, "cause": "disconnected"});
+    assert_eq!(next("link"), offline);
+    // The first tick is kept because it is alone, and the second does not fit.
+    let queues = next("queues");
+    let empty = json!({"count": 0, "bytes": 0});
+    assert_eq!([&queues["in_flight"], &queues["ack_pending"]], [&empty; 2]);
+    assert_eq!(queues["subscriptions"], 1);
+    let warning = json!({
+        "name": "nacp:internal:backlog:warning",
+        "reason": "notify-dropped",
+        "message": {"type": "notify", "number": null},
+    });
+    assert_eq!(next("warning"), warning);
 }

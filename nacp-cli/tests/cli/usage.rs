@@ -31,6 +31,8 @@ fn what_cannot_be_is_a_usage_error_in_both_forms() {
         &["sub", "127.0.0.1:7420"],
         &["emit", "localhost:7420", "a:b"],
         &["serve", "127.0.0.1:0", "--error-rate", "2"],
+        &["serve", "127.0.0.1:0", "--ack-timeout", "0"],
+        &["serve", "127.0.0.1:0", "--queue-max-count", "0"],
         &["proxy", "127.0.0.1:0"],
         &["completions", "tcsh"],
     ] {

@@ -1,11 +1,11 @@
 use std::io;
 use std::time::{Instant, SystemTime};
 
-use nacp::link::Load;
 use nacp::{LinkInfo, NApp};
 use serde::Serialize;
 
 use crate::escape::escaped;
+use crate::ui::depth::Depth;
 use crate::ui::latency::{millis, round};
 use crate::ui::output::Output;
 
@@ -30,8 +30,8 @@ pub(super) struct Link {
     native: bool,
     /// Of the last beat.
     pub(super) rtt_ms: Option<f64>,
-    pub(super) backlog: Waiting,
-    pub(super) ack_pending: Waiting,
+    pub(super) backlog: Depth,
+    pub(super) ack_pending: Depth,
     messages_in: u64,
     messages_out: u64,
     /// Messages a second since the frame before.
@@ -40,26 +40,10 @@ pub(super) struct Link {
     pub(super) replayed: u64,
 }
 
-/// Records of a table.
-#[derive(Debug, Clone, Copy, Serialize)]
-pub(super) struct Waiting {
-    pub(super) count: usize,
-    pub(super) bytes: u64,
-}
-
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct Reported {
     pub(super) reason: &'static str,
     pub(super) count: u64,
-}
-
-impl From<Load> for Waiting {
-    fn from(table: Load) -> Self {
-        Self {
-            count: table.count,
-            bytes: table.bytes,
-        }
-    }
 }
 
 impl Frame {

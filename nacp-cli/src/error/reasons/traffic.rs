@@ -52,7 +52,8 @@ pub(super) const TRAFFIC: &[Known] = &[
         meaning: "The pattern matches only internal events or those of unspecified requests, which are \
          not available to remote subscribers.",
         heals: "Not by itself.",
-        advice: "subscribe to the app's own events",
+        advice: "subscribe to the app's own events; for its warnings, read its log on standard error, or try \
+         `nacp-cli serve --watch`",
     },
     Known {
         word: "forbidden",

@@ -80,7 +80,11 @@ impl Terminal {
 
     /// As Ctrl-C does, which the terminal would show in the middle of what is being written.
     pub(crate) fn interrupt(&self) {
-        super::signal(self.child.process_id().unwrap(), "INT");
+        super::signal(self.pid(), "INT");
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.process_id().unwrap()
     }
 
     /// What the screen shows, without trailing white space.
