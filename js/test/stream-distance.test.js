@@ -30,9 +30,12 @@ function over(path, use) {
 }
 
 async function download(link, count, size, onitem = () => {}) {
-  let read = 0;
-  for await (const item of link.stream("download", { count, size })) onitem(item, read++);
-  assert.equal(read, count);
+  let bytes = 0;
+  for await (const item of link.stream("download", { count, size })) {
+    bytes += item.length;
+    onitem();
+  }
+  assert.equal(bytes, count * size);
 }
 
 const upload = (link, count, size) => link.stream("upload", {}, { input: itemsOf({ count, size }) }).response();

@@ -129,10 +129,10 @@ test("17.3.2: a grant follows once 1/32 of the window is free, and also 32 KiB o
   assert.deepEqual([large(2111), large(2112)], [4096, 4160]);
 });
 
-test("17.3.2: after a wait the window grows by twice the free bytes, and at most doubles", () => {
+test("17.3.2: the window doubles each time half of it is taken, if the reader has had to wait meanwhile", () => {
   const limitAfter = reading(300 * KIB);
-  const windows = [[64, true], [96, true], [128, false], [256, true]].map(([taken, hasWaited]) => limitAfter(taken, hasWaited) - taken);
-  assert.deepEqual(windows, [128, 192, 192, 300]);
+  const windows = [[32, false], [64, true], [96, true], [128, false], [256, false], [384, true]].map(([taken, hasWaited]) => limitAfter(taken, hasWaited) - taken);
+  assert.deepEqual(windows, [64, 128, 128, 256, 256, 300]);
 });
 
 for (const [violation, ...contents] of [
@@ -173,7 +173,7 @@ test("17.4.2: segments take a quarter of each cap and a thirty-second of the mem
 /** A limit whose shortest round trip is known. `ack` returns the limit in KiB. */
 function measured(roundTrip) {
   const limit = new FlightLimit();
-  const ack = (size, sentAt, now) => (limit.handleAck({ bytes: size * KIB, sentAt }, now), limit.bytes / KIB);
+  const ack = (size, sentAt, now, inFlight = Infinity) => (limit.handleAck({ bytes: size * KIB, sentAt }, now, inFlight * KIB), limit.bytes / KIB);
   ack(0, -roundTrip, 0);
   return { limit, ack };
 }
@@ -195,6 +195,18 @@ test("17.4.3: the bytes that the shortest round trip has carried do not count to
   const limit = new FlightLimit();
   const ack = (now) => (limit.handleAck({ bytes: 8 * KIB, sentAt: 0 }, now), limit.bytes / KIB);
   assert.deepEqual([100, 110, 120, 130].map(ack), [64, 160, 160, 160]);
+});
+
+test("17.4.3: a limit can rise from below the bytes that the shortest round trip has carried", () => {
+  const { ack } = measured(100);
+  ack(64, 0, 90);
+  assert.deepEqual([ack(2048, 2000, 3000), ack(4, 3000, 3090), ack(4, 3000, 3090)], [8, 8, 128]);
+});
+
+test("17.4.3: a late ACK of data first lowers the limit to the bytes in flight, or to 512 KiB", () => {
+  const { ack } = measured(100);
+  const late = (size, inFlight) => ack(size, 2000, 2201, inFlight);
+  assert.deepEqual([ack(512, 0, 100), late(0, 0), late(8, 1024), late(8, 8), late(8, 8)], [8192, 8192, 1020, 508, 504]);
 });
 
 test("17.4.3: the first 512 KiB of the limit have 50 ms more than the shortest round trip", () => {

@@ -184,9 +184,8 @@ class StreamRun {
     const isCertain = !signal.aborted && !this.#defect && encoded.length + RESPONSE_ENVELOPE <= link.maxMessageBytes;
     if (isCertain) this.#pair.finish(END);
     await this.flush();
-    if (isCertain && !outflow.isStopped && outflow.isDelivered) return encoded;
-    // After an abort, more credit could still let the end leave ahead of the failure.
-    outflow.withdrawEnding();
+    // A source is read only while credit is left, so even after an abort all output has been acknowledged, unless it was discarded.
+    if (isCertain && !outflow.isStopped) return encoded;
     signal.throwIfAborted();
     if (this.#defect) throw this.#defect;
     return encoded;

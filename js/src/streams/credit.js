@@ -14,6 +14,8 @@ export class Credit {
   /** The offset up to which the peer may send. */
   limit = 0;
   #window = 0;
+  /** The bytes that the reader had taken when the window could last double, and whether it has had to wait since. */
+  #reviewed = 0;
   #hasWaited = false;
   /** @type {import("./claims.js").LargeItem | undefined} The item that the reader waits for, if it exceeds the window. */
   #item;
@@ -38,12 +40,14 @@ export class Credit {
 
   /** Grants a window if enough of the last is free. */
   handleRead() {
-    const window = this.#window;
-    const free = this.#inflow.taken + window - this.limit;
-    if (this.#inflow.ending || free < Math.max(GRANT_FRACTION * window, Math.min(MIN_GRANT, window / 2))) return this.#account();
-    const growth = this.#hasWaited ? Math.min(2 * free, window) : 0;
-    this.#window = Math.min(Math.max(window + growth, FIRST_WINDOW), this.#allowance.window);
-    this.#hasWaited = false;
+    const [{ taken, ending }, window] = [this.#inflow, this.#window];
+    const free = taken + window - this.limit;
+    if (ending || free < Math.max(GRANT_FRACTION * window, Math.min(MIN_GRANT, window / 2))) return this.#account();
+    if (taken - this.#reviewed >= window / 2) {
+      if (this.#hasWaited) this.#window *= 2;
+      [this.#reviewed, this.#hasWaited] = [taken, false];
+    }
+    this.#window = Math.min(Math.max(this.#window, FIRST_WINDOW), this.#allowance.window);
     this.#grant(this.#window);
   }
 

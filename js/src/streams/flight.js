@@ -74,7 +74,7 @@ export class Flight {
    * @param {number} now
    */
   handleAck(ticket, now) {
-    this.#limit.handleAck(ticket, now);
+    this.#limit.handleAck(ticket, now, this.#bytes);
     this.remove(ticket);
   }
 

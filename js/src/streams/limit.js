@@ -22,14 +22,15 @@ export class FlightLimit {
   #shortestBytes = 0;
   /** When the connection's first data was acknowledged. */
   #firstDataAt = Infinity;
-  /** When the round's first segment was sent and when it was acknowledged, and the bytes acknowledged since. */
-  #round = { sentAt: -Infinity, beganAt: -Infinity, bytes: 0 };
+  /** The round's first segment, the time of its ACK, and all bytes acknowledged from then on. */
+  #round = { first: { bytes: 0, sentAt: 0 }, beganAt: -Infinity, bytes: 0 };
 
   /**
    * @param {Sample} segment
    * @param {number} now
+   * @param {number} inFlight The unacknowledged bytes, including its own.
    */
-  handleAck(segment, now) {
+  handleAck(segment, now, inFlight) {
     this.#measure(segment, now);
     const [roundTrip, shortest] = [now - segment.sentAt, this.#shortestRoundTrip];
     const [target, relaxedTarget] = [2 * shortest, shortest + Math.max(shortest, SLACK)];
@@ -37,7 +38,9 @@ export class FlightLimit {
     if (isStarting || roundTrip <= (this.bytes < SMALL_LIMIT ? relaxedTarget : target)) {
       this.bytes = Math.max(this.bytes, Math.min(this.#carried(relaxedTarget, now), SMALL_LIMIT), Math.min(this.#carried(target, now), MAX_LIMIT));
     } else if (this.bytes > MIN_LIMIT) {
-      this.bytes = Math.max(this.bytes - segment.bytes / 2, MIN_LIMIT);
+      // A limit far above what is in flight would keep the queue for more rounds. A late grant says nothing of that.
+      const used = segment.bytes > 0 ? Math.max(inFlight, SMALL_LIMIT) : Infinity;
+      this.bytes = Math.max(Math.min(this.bytes, used) - segment.bytes / 2, MIN_LIMIT);
     } else {
       // So little data cannot have caused the delay, so the path has changed.
       [this.#shortestRoundTrip, this.#shortestBytes] = [roundTrip, segment.bytes];
@@ -57,7 +60,7 @@ export class FlightLimit {
   #measure({ bytes, sentAt }, now) {
     if (now - sentAt < this.#shortestRoundTrip) [this.#shortestRoundTrip, this.#shortestBytes] = [now - sentAt, bytes];
     if (bytes > 0) this.#firstDataAt = Math.min(this.#firstDataAt, now);
-    if (sentAt >= this.#round.beganAt) this.#round = { sentAt, beganAt: now, bytes: 0 };
+    if (sentAt >= this.#round.beganAt) this.#round = { first: { bytes, sentAt }, beganAt: now, bytes: 0 };
     this.#round.bytes += bytes;
   }
 
@@ -67,10 +70,10 @@ export class FlightLimit {
    * @param {number} now
    */
   #carried(time, now) {
-    const { sentAt, bytes } = this.#round;
+    const { first, bytes } = this.#round;
     // The shortest round trip includes the time of its own segment's bytes. Counting them would overstate the rate of a short round.
-    const [extraBytes, extraTime] = [bytes - this.#shortestBytes, now - sentAt - this.#shortestRoundTrip];
-    if (extraBytes <= 0) return 0;
+    const [extraBytes, extraTime] = [bytes - Math.min(this.#shortestBytes, first.bytes), now - first.sentAt - this.#shortestRoundTrip];
+    if (extraBytes === 0) return 0;
     return Math.min(extraTime > 0 ? (extraBytes * time) / extraTime : Infinity, MAX_GAIN * bytes);
   }
 }

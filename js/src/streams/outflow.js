@@ -74,11 +74,6 @@ export class Outflow {
     this.#dueEnding = ending;
   }
 
-  /** Takes back an ending that has not been sent. */
-  withdrawEnding() {
-    this.#dueEnding = 0;
-  }
-
   /** Discards all that has not been delivered. */
   stop() {
     this.isStopped = true;
