@@ -168,7 +168,7 @@ test("17.3.2: a window is widened during a large item only if the whole item the
   }
 });
 
-test("17.8: widened and remembered windows take half and an eighth of the spare credit, and leave later streams their first", () => {
+test("17.8: widened and remembered windows take only spare credit, and leave later streams their first", () => {
   const rig = new Rig({ memoryMax: 128 * MIB });
   const link = rig.link();
   const widened = Array.from({ length: 3 }, () => rig.upload(link).block(64 * KIB).unused / KIB);
@@ -178,7 +178,7 @@ test("17.8: widened and remembered windows take half and an eighth of the spare 
   assert.equal(first.unused, 8 * MIB);
   first.pair.close();
   const windows = Array.from({ length: 300 }, () => roomy.upload(first.link).unused >> 10);
-  assert.deepEqual([windows.slice(0, 3), windows.indexOf(64), windows.at(-1), roomy.upload().unused], [[2048, 1536, 1152], 13, 64, 64 * KIB]);
+  assert.deepEqual([windows.slice(0, 3), windows.indexOf(64), windows.at(-1), roomy.upload().unused], [[2048, 1024, 512], 5, 64, 64 * KIB]);
 });
 
 test("17.7.3: windows shrink to the app's share at an eighth of the memory, and to 1 KiB at the ceiling", () => {

@@ -115,7 +115,8 @@ export class Allowance {
 
   /** Credit cannot be taken back, so streams that may never be used get only half of each limit. */
   get firstWindow() {
-    const remembered = Math.min(this.#share.widestWindow, Math.floor(this.#spareCredit / 8));
+    // Remembered windows leave half of the spare credit to the streams that turn out to need it.
+    const remembered = Math.min(this.#share.widestWindow, Math.floor(this.#spareCredit(1 / 2) / 4));
     return Math.min(this.#window(1 / 2), Math.max(remembered, FIRST_WINDOW));
   }
 
@@ -124,7 +125,7 @@ export class Allowance {
   }
 
   get widenedWindow() {
-    return Math.min(this.window, Math.floor(this.#spareCredit / 2));
+    return Math.min(this.window, Math.floor(this.#spareCredit(1) / 2));
   }
 
   /** How far the credit for a large item may be ahead of its bytes. */
@@ -188,10 +189,6 @@ export class Allowance {
     return this.#ledger.unusedCredit + this.#share.unusedCredit - 2 * this.#unusedCredit;
   }
 
-  get #spareCredit() {
-    return SPARE_CREDIT * this.#max - this.#competingCredit;
-  }
-
   get #ownShare() {
     return (OWN_CREDIT * this.#max) / Math.max(this.#ledger.apps, 1);
   }
@@ -202,6 +199,11 @@ export class Allowance {
 
   get #heldByLink() {
     return this.#share.buffered - this.#incoming + this.queue.hoard;
+  }
+
+  /** @param {number} scale The part of the limit that it may use. */
+  #spareCredit(scale) {
+    return scale * SPARE_CREDIT * this.#max - this.#competingCredit;
   }
 
   /** @param {number} share */
