@@ -27,6 +27,13 @@ pub(crate) struct Record {
     pub(crate) _share: Option<Box<Share>>,
 }
 
+impl Record {
+    /// Returns whether it may have run already, and so must not reach another session of the app.
+    pub(crate) const fn is_spent(&self) -> bool {
+        self.submitted_at.is_some() && self.is_at_most_once
+    }
+}
+
 impl nacp_queue::Record for Record {
     fn bytes(&self) -> u64 {
         self.encoded.len() as u64

@@ -202,9 +202,7 @@ impl Outbound {
     /// Removes what must not be replayed to an app that can no longer deduplicate it.
     pub(super) fn drain_unrepeatable(&mut self) -> Vec<Record> {
         let mut records = self.outbox.drain_accepted();
-        let may_have_run =
-            |_, record: &Record| record.submitted_at.is_some() && record.is_at_most_once;
-        records.extend(self.outbox.extract(may_have_run));
+        records.extend(self.outbox.extract(|_, record| record.is_spent()));
         records
     }
 

@@ -147,10 +147,10 @@ impl Node {
         if keeps_link && let Some(link) = self.links.get(key) {
             let payload = self.own_info(Some(link.session().id())).to_introduction();
             let relayed = self.links.get(*gateway).map_or(0, Link::max_message_bytes);
-            let (requests, max_bytes) = (
-                link.outbound().requests(),
-                relayed.min(native.max_message_bytes),
-            );
+            let max_bytes = relayed.min(native.max_message_bytes);
+            // These will fail with the session, after which a late copy must not start.
+            let requests = link.outbound().requests();
+            let requests = requests.filter(|request| is_known || !request.is_spent());
             let extended =
                 CurrentRequests::describe(&payload, requests, self.out.unix_ms(), max_bytes);
             let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));

@@ -250,6 +250,20 @@ fn a_late_copy_of_a_refused_request_does_not_start_behind_an_older_open_one() {
 }
 
 #[test]
+fn a_successor_is_not_told_of_a_request_that_will_fail_with_the_session() {
+    let (mut world, mut z) = online(&json!({}));
+    let (once, repeatable) = (send(&mut world), send(&mut world));
+    world.node(0).set_at_most_once(&app("z"), &once);
+    assert_eq!(introduce(&mut world, &z)["open"], json!([once, repeatable]));
+    world.advance(ms(1));
+    z.restart();
+    assert_eq!(
+        introduce(&mut world, &z),
+        json!({"since": 2, "until": 3, "open": [repeatable]})
+    );
+}
+
+#[test]
 fn a_late_response_of_the_predecessor_does_not_end_the_session_of_its_successor() {
     let (mut world, mut z) = half_open();
     let late = Response::ok(z.last_id(&world, "introduce"), z.info().to_introduction());
