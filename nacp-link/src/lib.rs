@@ -120,6 +120,7 @@ mod node;
 mod out;
 mod peer;
 mod record;
+mod relay_window;
 mod report;
 mod request;
 mod rights;

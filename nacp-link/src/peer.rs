@@ -18,6 +18,7 @@ use nacp_queue::Place;
 use crate::config::Legacy;
 use crate::ids::{DialId, LinkKey, PeerId};
 use crate::out::{self, Out};
+use crate::relay_window::RelayWindow;
 use crate::timers::{Alarm, Timer};
 use crate::{AuthorizeId, Source, Terms, Transmit};
 use acks::Acks;
@@ -159,6 +160,8 @@ pub(crate) struct Peer {
     /// What the apps of other links have sent here and is not accepted.
     relayed: HashMap<LinkKey, Relayed>,
     relayed_control: u64,
+    /// What its app has announced, if that is a gateway.
+    relay_window: RelayWindow,
     /// Links with something to send, in turn, each once.
     line: VecDeque<LinkKey>,
     /// The links in `line`. One that has been alone there is left out, so a direct connection never hashes.
@@ -188,6 +191,7 @@ impl Peer {
             control: VecDeque::new(),
             relayed: HashMap::new(),
             relayed_control: 0,
+            relay_window: RelayWindow::DEFAULT,
             line: VecDeque::new(),
             in_line: HashSet::new(),
             acks: None,
@@ -207,6 +211,14 @@ impl Peer {
 
     pub(crate) const fn source(&self) -> Source {
         self.source
+    }
+
+    pub(crate) const fn relay_window(&self) -> RelayWindow {
+        self.relay_window
+    }
+
+    pub(crate) const fn set_relay_window(&mut self, window: RelayWindow) {
+        self.relay_window = window;
     }
 
     pub(crate) const fn account(&self) -> &Account {

@@ -9,6 +9,7 @@ use super::session::Session;
 use super::state::State;
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::out::Out;
+use crate::relay_window::RelayWindow;
 use crate::wire_level::WireLevel;
 use crate::{Config, Undelivered, Wish};
 
@@ -43,6 +44,13 @@ impl Context {
         let (native, route) = (self.session.native(), self.state.route());
         let own = native.map_or(u64::MAX, |native| native.max_message_bytes);
         route.map_or(own, |route| own.min(route.max_message_bytes))
+    }
+
+    /// Returns the bytes that the present route lets the link leave unacknowledged, unless they are one message.
+    #[inline]
+    pub(super) fn route_window(&self) -> u64 {
+        let window = self.state.route().and_then(|route| route.relay_window);
+        window.map_or(u64::MAX, RelayWindow::bytes)
     }
 
     /// Returns whether the present route carries compact messages.

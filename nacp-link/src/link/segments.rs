@@ -41,7 +41,9 @@ impl Link {
         };
         (self.cx.state.is_online() && !self.is_leaving()).then(|| SegmentLimits {
             count: (count / 4).clamp(1, MAX_SEGMENTS),
-            bytes: (config.queue_max_bytes / 4).min(config.memory_limit() / 32),
+            bytes: (config.queue_max_bytes / 4)
+                .min(config.memory_limit() / 32)
+                .min(self.cx.route_window()),
             payload_bytes: self.max_message_bytes().saturating_sub(envelope as u64),
         })
     }

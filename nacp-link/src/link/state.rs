@@ -11,6 +11,7 @@
 use std::time::Instant;
 
 use crate::ids::LinkKey;
+use crate::relay_window::RelayWindow;
 use crate::{LinkState, PeerId};
 
 /// A deadline of `None` never passes.
@@ -44,6 +45,8 @@ pub(crate) struct Route {
     /// The gateway that owns the connection; `None` if the app does.
     pub(crate) gateway: Option<LinkKey>,
     pub(crate) max_message_bytes: u64,
+    /// `None` without a gateway.
+    pub(crate) relay_window: Option<RelayWindow>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -169,6 +172,7 @@ Dropped     -                 -                 -                 -";
             peer: PeerId::default(),
             gateway: None,
             max_message_bytes: 0,
+            relay_window: None,
         };
         let triggers = [
             Trigger::Bind { route },

@@ -76,6 +76,7 @@ impl Node {
             peer,
             gateway: None,
             max_message_bytes: u64::MAX,
+            relay_window: None,
         };
         link.come_online(route, resumed, first, &mut self.out);
         let app = link.app().clone();

@@ -544,6 +544,41 @@ fn a_link_behind_a_gateway_has_4_mib_unacked_at_most_and_longer_for_more() {
 }
 
 #[test]
+fn a_link_stays_within_the_relay_window_that_its_gateway_announces() {
+    let gateways = [
+        (quiet("g").relay_max_bytes(60_000), 30_000),
+        (quiet("g").memory_max(1_600_000), 100_000),
+        (quiet("g").memory_max(1 << 30), 4 << 20),
+    ];
+    for (gateway, window) in gateways {
+        for is_dialled in [true, false] {
+            let mut world = World::with([quiet("a"), quiet("b"), gateway.clone().is_gateway(true)]);
+            let mut wire = world.link(0, 2);
+            world.link(1, 2);
+            if !is_dialled {
+                world.cut(wire);
+                wire = world.link(2, 0);
+            }
+            world.signal(0, "b", "first");
+            world.advance(secs(1));
+            assert_eq!(
+                world.node(0).segment_limits(&app("b")).unwrap().bytes,
+                window
+            );
+            let mark = world.mark();
+            world.set_delay(wire, secs(1));
+            for _ in 0..20 {
+                world.signal(0, "b", &"x".repeat(9_500));
+            }
+            world.advance(ms(1500));
+            let said = world.said_since(mark, wire, if is_dialled { DIALLER } else { ACCEPTOR });
+            let signals = said.iter().filter(|line| line.starts_with("signal"));
+            assert_eq!(signals.count() as u64, (window / 10_000).min(20));
+        }
+    }
+}
+
+#[test]
 fn calls_over_a_line_to_the_gateway_that_dies_silently_are_answered_when_it_is_back() {
     let (mut world, line, _) = start();
     world.signal(0, "b", "m1");

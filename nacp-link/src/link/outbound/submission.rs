@@ -19,10 +19,6 @@ const MAX_SPAN: usize = 1024;
 /// together.
 const FOREIGN_SPAN: usize = 32;
 
-/// Behind a gateway: the bytes that may be unacknowledged, or one larger message. The gateway buffers none of them for an app
-/// that does not read.
-const RELAYED_WINDOW: u64 = 4 << 20;
-
 /// Behind a gateway, each so many unacknowledged bytes get one ACK timeout, because other apps share the route.
 const RELAYED_STEP: u64 = 1 << 20;
 
@@ -95,9 +91,8 @@ impl Outbound {
         }
         let unacknowledged = in_flight.bytes.saturating_add(pending.bytes);
         let fits_gateway = rank == Rank::Droppable
-            || cx.state.gateway().is_none()
             || unacknowledged == 0
-            || unacknowledged.saturating_add(bytes) <= RELAYED_WINDOW;
+            || unacknowledged.saturating_add(bytes) <= cx.route_window();
         let fits_window = match cx.config.overflow {
             OverflowPolicy::Strict => true,
             _ if cx.session.is_foreign() && span.count > FOREIGN_SPAN => false,

@@ -4,6 +4,7 @@ use super::admission::Pending;
 use super::*;
 use crate::legacy_wire::is_legacy_register;
 use crate::peer::{Ack, Applicant};
+use crate::relay_window::RelayWindow;
 use crate::report::Reason;
 use crate::{Admittance, Authorize, Verdict};
 use nacp_proto::{Body, Decoded, Payload, Response, Version};
@@ -43,7 +44,7 @@ impl Node {
             return self.refuse_register(peer, (&app, &id), Reason::Malformed);
         };
         // Release 0.1 expects `*` to be accepted, and does not dial again by name.
-        let to = if to.is_any() && is_legacy_register(bytes) {
+        let to = if to.is_any() && is_legacy_register(bytes.clone()) {
             &self.config.app_id
         } else {
             &to
@@ -56,10 +57,13 @@ impl Node {
             }
             return self.refuse_register(peer, (&app, &id), why);
         }
-        let applicant = Applicant::new(app, id, *register);
         let Some(known) = self.peers.get_mut(peer) else {
             return;
         };
+        if register.info.is_gateway {
+            known.set_relay_window(RelayWindow::of_register(bytes));
+        }
+        let applicant = Applicant::new(app, id, *register);
         known.enter(Stage::Applying(Box::new(applicant)), None, &mut self.out);
         match self.config.admittance {
             Admittance::All => self.decide(peer),
@@ -332,6 +336,9 @@ impl Node {
         let payload = self
             .own_info(link.map(|link| link.session().id()))
             .to_payload();
+        let payload = native
+            .and_then(|_| RelayWindow::announce(&self.config, || payload.clone()))
+            .unwrap_or(payload);
         let session = self.links.get(key).and_then(|link| link.legacy_session());
         let payload = session
             .and_then(|session| session.add_to_response(&payload, self.instance))

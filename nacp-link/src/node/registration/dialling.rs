@@ -3,6 +3,7 @@
 use super::*;
 use crate::Settlement;
 use crate::node::evicted::reports_eviction;
+use crate::relay_window::RelayWindow;
 use crate::report::Reason;
 use nacp_proto::{Body, EnvelopeRef, Outcome, Payload, Response, Version};
 
@@ -91,7 +92,12 @@ impl Node {
         };
         let to = target.unwrap_or_else(AppId::any);
         let session = self.links.of(&to).and_then(Link::legacy_session);
-        let extended = session.and_then(|session| session.add_to_register(&register.to_payload()));
+        let extended = match session {
+            Some(session) => session.add_to_register(&register.to_payload()),
+            None => {
+                link.and_then(|_| RelayWindow::announce(&self.config, || register.to_payload()))
+            }
+        };
         let body = Body::Register(Box::new(register));
         if let (Some(known), Some(dial)) = (self.peers.get_mut(peer), self.dials.get_mut(id)) {
             let register = match extended {
@@ -175,6 +181,9 @@ impl Node {
         match self.open_link(app, true) {
             Some(key) => {
                 self.warn_if_evicted(app, payload);
+                if let Some(known) = self.peers.get_mut(peer).filter(|_| info.is_gateway) {
+                    known.set_relay_window(RelayWindow::of_response(payload));
+                }
                 self.bind(peer, key, info, Terms::default(), true);
                 if let Some(link) = self.links.get_mut(key) {
                     link.session_mut().read_legacy(payload);

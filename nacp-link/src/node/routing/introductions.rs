@@ -241,11 +241,12 @@ impl Node {
     /// Routes a link through this gateway, and handles the messages that arrived early.
     fn come_online_by(&mut self, key: LinkKey, gateway: LinkKey, resumed: Option<bool>) {
         let route = self.links.get(gateway).and_then(|by| {
-            let max_message_bytes = by.max_message_bytes();
+            let peer = by.own_peer()?;
             Some(Route {
-                peer: by.own_peer()?,
+                peer,
                 gateway: Some(gateway),
-                max_message_bytes,
+                max_message_bytes: by.max_message_bytes(),
+                relay_window: Some(self.peers.get(peer)?.relay_window()),
             })
         });
         let interval = self.config.heartbeat_interval;
