@@ -354,7 +354,7 @@ impl Caller {
 
     /// Returns `false` if the call has finished, in which case the token does not settle.
     pub(crate) fn signal(&mut self, io: &mut Io, id: CallId, signal: Signal, token: Token) -> bool {
-        let Some(call) = self.calls.get_mut(&id) else {
+        let Some(call) = self.calls.get_mut(&id).filter(|call| !call.has_succeeded) else {
             return false;
         };
         if call.status.is_read_only {
@@ -392,6 +392,10 @@ impl Caller {
         } else {
             self.apply(io, id, Input::Resubmit);
         }
+    }
+
+    pub(crate) fn has_succeeded(&self, id: CallId) -> bool {
+        self.calls.get(&id).is_some_and(|call| call.has_succeeded)
     }
 
     pub(crate) fn is_aborted(&self, id: CallId) -> bool {

@@ -13,6 +13,7 @@ mod flight;
 mod items;
 mod ledger;
 mod lifecycle;
+mod limit;
 mod pace;
 mod pair;
 mod receiver;
@@ -49,6 +50,8 @@ pub(crate) enum Command {
     Abort(StreamOwner),
     /// The handler runs, so the call must not move to another worker.
     Pin(CallId),
+    /// The output has ended ahead of the response.
+    Succeed(CallId),
     Fail(CallId, Answer),
     Release(CallId),
     /// The deadline of its caller has passed.
@@ -165,6 +168,7 @@ impl Streams {
             return;
         };
         entry.is_changed = false;
+        entry.complete_output();
         entry.account(&io.node, &mut self.ledger);
         entry.wake(io, owner);
         let last = match (owner, &entry.role) {

@@ -77,7 +77,7 @@ impl Builder {
     }
 
     /// Limits the unread bytes of each incoming [stream](crate::stream), unless one item is larger. At least 1 KiB; default 8 MiB.
-    /// A stream can rely on half of it for each round trip. Windows are smaller when memory is short.
+    /// A stream carries at most that in each round trip. Windows are smaller when memory is short.
     pub const fn stream_window(mut self, bytes: u64) -> Self {
         self.jobs.stream_window = bytes;
         self

@@ -4,14 +4,14 @@ use std::iter::repeat_n;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nacp::stream::{Receiver, Sender, StreamError};
-use nacp::transport::Options;
-use nacp::{Channel, JobContext, NApp};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex, split};
-use tokio::time::{Instant, sleep, sleep_until};
+use nacp::stream::{Receiver, StreamError};
+use nacp::{JobContext, NApp};
+use tokio::io::AsyncReadExt as _;
+use tokio::time::{Instant, sleep};
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::support::{Apps, Done, count, drain, node, source, unless_blocked};
+use crate::path::Path;
+use crate::support::{Apps, Done, drain, node, source, unless_blocked};
 
 /// Takes 5 ms for each chunk. Returns their number, and the most memory that the app has held for peers.
 async fn store(ctx: JobContext, (): (), mut input: Receiver<Bytes>) -> Done<(usize, u64)> {
@@ -33,39 +33,6 @@ async fn upload(apps: &Apps, chunks: usize) -> u64 {
     let (stored, peak): (usize, u64) = job.response().await.unwrap();
     assert_eq!(stored, chunks);
     peak
-}
-
-/// Returns the ends of a connection with a round trip of 20 ms.
-fn distant() -> [DuplexStream; 2] {
-    let [(near, first), (far, second)] = [duplex(1 << 20), duplex(1 << 20)];
-    let (first, second) = (split(first), split(second));
-    for (mut from, mut to) in [(first.0, second.1), (second.0, first.1)] {
-        let (queue, mut queued) = tokio::sync::mpsc::unbounded_channel();
-        tokio::spawn(async move {
-            let mut buffer = vec![0; 64 << 10];
-            while let Ok(len @ 1..) = from.read(&mut buffer).await {
-                queue
-                    .send((Instant::now(), buffer[..len].to_vec()))
-                    .unwrap();
-            }
-        });
-        tokio::spawn(async move {
-            while let Some((sent, bytes)) = queued.recv().await {
-                sleep_until(sent + Duration::from_millis(10)).await;
-                to.write_all(&bytes).await.unwrap();
-            }
-        });
-    }
-    [near, far]
-}
-
-async fn dial_distant(server: &NApp) -> NApp {
-    let client = NApp::builder("client").start().await.unwrap();
-    let [near, far] = distant().map(|io| Channel::from_io(io, &Options::default()));
-    server.accept(far);
-    #[expect(deprecated, reason = "shorter than a transport")]
-    client.connect("server@nowhere").over(near).await.unwrap();
-    client
 }
 
 #[tokio::test(start_paused = true)]
@@ -131,44 +98,6 @@ async fn large_items_take_turns_for_the_memory() {
     let apps = Apps::with(|app| app.job("store", store).memory_max(16 << 20)).await;
     let peaks = futures_util::future::join_all((0..20).map(|_| upload(&apps, 2))).await;
     assert!(peaks.iter().all(|peak| *peak < 6 << 20), "{peaks:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn latency_costs_rows_two_round_trips_and_does_not_limit_bulk() {
-    async fn bulk(_: JobContext, (): (), output: Sender<Bytes>) -> Done {
-        output
-            .send_from(source(repeat_n(vec![7; 1 << 20].into(), 64)))
-            .await
-    }
-    let server = NApp::builder("server")
-        .job("count", count)
-        .job("bulk", bulk)
-        .start()
-        .await
-        .unwrap();
-    let client = dial_distant(&server).await;
-
-    let began = Instant::now();
-    let (_, rows, _) = client
-        .run("server", "count", &200)
-        .open::<(), u32>()
-        .await
-        .unwrap();
-    assert_eq!(drain(rows).await, ((0..200).collect(), "end".into()));
-    assert_eq!(began.elapsed(), Duration::from_millis(40));
-
-    let began = Instant::now();
-    let (_, chunks, _) = client
-        .run("server", "bulk", &())
-        .open::<(), Bytes>()
-        .await
-        .unwrap();
-    assert_eq!(drain(chunks).await.0.len(), 64);
-    assert!(
-        began.elapsed() < Duration::from_millis(640),
-        "{:?}",
-        began.elapsed()
-    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -354,7 +283,7 @@ async fn quiet_streams_leave_credit_for_a_large_item() {
         .start()
         .await
         .unwrap();
-    let client = dial_distant(&server).await;
+    let client = Path::of(20).dial("client", &server).await;
     let open = async || {
         client
             .run("server", "store", &())

@@ -2,8 +2,10 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod control;
+mod distance;
 mod endings;
 mod flow;
+mod path;
 mod peers;
 mod reconnects;
 mod sinks;

@@ -45,6 +45,8 @@ pub(super) struct Call {
     pub(super) is_at_most_once: bool,
     /// Whether its streams have begun, so that no other worker can run it.
     pub(super) is_pinned: bool,
+    /// Whether its output has ended ahead of its response. A signal would then find no job.
+    pub(super) has_succeeded: bool,
     /// Whether its handle is gone. A call with streams is still followed after that.
     pub(super) is_dropped: bool,
     /// Whether the driver has stopped following the call.
@@ -101,6 +103,7 @@ impl Call {
             is_holdable: false,
             is_at_most_once: false,
             is_pinned: false,
+            has_succeeded: false,
             is_dropped: false,
             is_released: false,
             is_cancelled: false,

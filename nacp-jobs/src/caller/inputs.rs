@@ -17,6 +17,9 @@ pub(crate) trait CallerInputs: Send + Sync {
     /// Reports a call's first segment, after which no other worker can run it.
     fn handle_streams_begun(&mut self, io: &mut Io, id: CallId);
 
+    /// Reports that a call's handler has succeeded, so that only its response is outstanding.
+    fn handle_output_complete(&mut self, id: CallId);
+
     /// Reports that a call's streams have ended. They have reported any failure.
     fn handle_streams_ended(&mut self, id: CallId);
 
@@ -95,6 +98,12 @@ impl CallerInputs for Caller {
         if call.abort.is_some() && call.state.has_request() && io.node.here(call.worker()).is_none()
         {
             self.abort(io, id);
+        }
+    }
+
+    fn handle_output_complete(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.has_succeeded = true;
         }
     }
 
@@ -277,7 +286,11 @@ impl CallerInputs for Caller {
 
     fn abort_unawaited(&mut self, io: &mut Io, id: CallId) {
         // The worker would report a second abort as a signal for no job.
-        if let Some(call) = self.calls.get_mut(&id).filter(|it| it.abort.is_none()) {
+        if let Some(call) = self
+            .calls
+            .get_mut(&id)
+            .filter(|it| it.abort.is_none() && !it.has_succeeded)
+        {
             call.abort.get_or_insert_default();
             self.abort(io, id);
         }

@@ -164,7 +164,7 @@ impl Call {
     fn is_unwanted(&self) -> bool {
         let is_asked = self.status.is_cancellable && self.state.has_request();
         let is_chosen = self.submission.aborts_on_drop && self.state != State::Finished;
-        self.is_dropped && (is_asked || is_chosen) && !self.has_key()
+        self.is_dropped && (is_asked || is_chosen) && !self.has_key() && !self.has_succeeded
     }
 
     /// Returns whether an abort is on its way over a direct connection, where it cannot overtake its request.

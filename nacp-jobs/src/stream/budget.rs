@@ -106,10 +106,20 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// Credit cannot be taken back, so streams that may never be read get only half of each limit.
-    pub(super) fn first_window(&self) -> u64 {
+    /// Credit cannot be taken back, so streams that may never be read get only half of each limit. `widest` is the largest window
+    /// that an earlier stream of the link has needed.
+    pub(super) fn first_window(&self, widest: u64) -> u64 {
         let common = (self.room(SHARED / 2) / 32).min(self.free_credit(CREDIT / 2) / 16);
-        self.bounded(common.max(self.own_window() / 4).min(FIRST_WINDOW))
+        // Idle streams get this too, so they leave half of the spare credit for widening.
+        let wanted = widest
+            .min(self.spare_credit().saturating_sub(self.max.units(1) / 4) / 4)
+            .max(FIRST_WINDOW);
+        let own = (self.own_window() / 4).min(FIRST_WINDOW);
+        self.bounded(common.min(wanted).max(own))
+    }
+
+    pub(super) fn widened_window(&self) -> u64 {
+        self.window().min(self.spare_credit() / 2)
     }
 
     pub(super) fn window(&self) -> u64 {
@@ -153,6 +163,11 @@ impl Budget {
     fn free_credit(&self, units: u64) -> u64 {
         let granted = self.node.unused_credit + self.app.unused_credit;
         self.max.units(units).saturating_sub(granted)
+    }
+
+    /// Returns the credit that streams may get ahead of their need. It is small, since they keep it if they then fall quiet.
+    fn spare_credit(&self) -> u64 {
+        self.free_credit(1).saturating_sub(self.max.units(1) / 2)
     }
 
     /// Returns what is left of the share that no other app can take. Earlier apps may still hold their larger shares, but even

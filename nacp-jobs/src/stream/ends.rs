@@ -195,6 +195,14 @@ impl Streams {
         let read = entry
             .pair
             .read(|| self.ledger.budget(&io.node, &entry.charges));
+        if read.is_pending()
+            && let Some(window) = entry
+                .pair
+                .widen(|| self.ledger.budget(&io.node, &entry.charges))
+            && let Some(route) = self.routes.get_mut(&entry.app)
+        {
+            route.handle_widened(window);
+        }
         if entry.pair.has_segment() {
             // The next reader's grant depends on this one.
             entry.account(&io.node, &mut self.ledger);

@@ -257,6 +257,21 @@ impl Entry {
         }
     }
 
+    /// Ends the output of a handler that has succeeded, so that its reader need not wait for the response.
+    pub(super) fn complete_output(&mut self) {
+        // The response of a watch may overtake its output.
+        if let Role::Worker(serving) = &self.role
+            && serving
+                .answer
+                .as_ref()
+                .is_some_and(|it| it.result().is_some())
+            && !(serving.has_writer || serving.is_watch)
+            && (serving.defect, serving.parts) == (None, None)
+        {
+            self.pair.finish(End::Complete);
+        }
+    }
+
     /// Returns the job's response, once it can no longer overtake the output.
     pub(super) fn take_answer(&mut self) -> Option<Answer> {
         let Role::Worker(serving) = &mut self.role else {
@@ -267,7 +282,9 @@ impl Entry {
         let seems_refusal = has_failed && self.pair.is_unconfirmed();
         let is_due = !seems_refusal && serving.may_respond(&self.pair);
         let answer = *serving.answer.take_if(|_| is_due)?;
-        let defect = serving.defect.filter(|_| !has_failed);
+        // The caller may have read the end already, and a later abort must not contradict that.
+        let stands = self.pair.is_delivered();
+        let defect = serving.defect.filter(|_| !has_failed && !stands);
         Some(defect.map_or(answer, |defect| Failure::new(defect).failed()))
     }
 
@@ -293,7 +310,7 @@ impl Entry {
             }
             WriterWait::End => self.sent().is_some(),
         });
-        // A large item is granted only to a reader that asks again.
+        // A large item or a wider window is granted only to a reader that asks again.
         let must_ask = self.pair.needs_credit();
         let reader = self.pair.is_readable() || must_ask || self.check_aborted().is_err();
         self.wake_ends(io, owner, writer, reader && !self.is_paused());

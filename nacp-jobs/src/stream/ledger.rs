@@ -130,12 +130,12 @@ impl Ledger {
         self.apps.remove(app);
     }
 
-    pub(super) fn first_window(&mut self, node: &Node, app: &AppId) -> u64 {
+    pub(super) fn first_window(&mut self, node: &Node, app: &AppId, widest: u64) -> u64 {
         let mut charges = self.add_pair();
         if let Some(link) = node.account_of(app) {
             self.assign(&mut charges, app, link);
         }
-        self.budget(node, &charges).first_window()
+        self.budget(node, &charges).first_window(widest)
     }
 
     pub(super) fn budget(&self, node: &Node, charges: &Charges) -> Budget {

@@ -30,7 +30,7 @@ impl Streams {
         Opening {
             name: name.clone(),
             id: start.wrapping_add(io.next_id()) % MAX_NUMBER,
-            credit: worker.map_or(MIN_WINDOW, |app| self.ledger.first_window(&io.node, app)),
+            credit: worker.map_or(MIN_WINDOW, |app| self.first_window(io, app)),
             awaits_start: false,
         }
     }
@@ -68,7 +68,7 @@ impl Streams {
         opening: Option<&Opening>,
     ) {
         let (id, credit) = opening.map_or((0, 0), |it| (it.id, it.credit));
-        let window = self.ledger.first_window(&io.node, &start.from);
+        let window = self.first_window(io, &start.from);
         let mut pair = Pair::new(Side::Worker, id, credit, window);
         if streaming != Streaming::Input || opening.is_none() {
             pair.discard_received();

@@ -22,6 +22,8 @@ pub(super) struct Pair {
     sender: Sender,
     /// Set once nothing more is sent, to the result of closing the stream.
     sent: Option<Verdict>,
+    /// Whether all data was acknowledged after the stream had its end. It outlasts the sender.
+    is_delivered: bool,
     receiver: Receiver,
     /// Set once nothing more is received, to what follows the buffered items.
     received: Option<Verdict>,
@@ -50,6 +52,7 @@ impl Pair {
             id,
             sender,
             sent: None,
+            is_delivered: false,
             receiver: Receiver::new(window),
             received: None,
             is_open: side == Side::Worker,
@@ -82,6 +85,10 @@ impl Pair {
         &self.sender
     }
 
+    pub(super) const fn is_delivered(&self) -> bool {
+        self.is_delivered
+    }
+
     pub(super) const fn has_started(&self) -> bool {
         self.has_started
     }
@@ -107,8 +114,7 @@ impl Pair {
             self.handle_stop();
         }
         if self.received.is_none() {
-            self.receiver
-                .handle(header.offset, data, header.end, max_item)?;
+            self.receiver.handle(header, data, max_item)?;
             match self.receiver.end() {
                 Some(End::Complete) => self.end_receiving(Ok(())),
                 Some(End::Reset) => self.end_receiving(Err(StreamFailure::Reset)),
@@ -131,6 +137,7 @@ impl Pair {
             stops: self.stops,
             cancels: self.cancels,
             is_starting: self.side == Side::Worker && !self.has_started,
+            is_blocked: self.sender.is_blocked_after(&span),
             id: self.id,
             credit: self.receiver.credit(),
             offset: span.offset,
@@ -146,6 +153,7 @@ impl Pair {
         self.in_flight -= 1;
         if self.sent.is_none() {
             self.sender.handle_acknowledged(span);
+            self.is_delivered = self.sender.end().is_some() && self.sender.is_flushed();
         }
         if self.sender.is_complete() {
             self.sent.get_or_insert(Ok(()));
@@ -253,9 +261,17 @@ impl Pair {
         items.map_or(Poll::Pending, |items| Poll::Ready(Ok(Some(items))))
     }
 
+    /// Widens the window of a reader that has found no item, if the other side waits too. Returns the new window.
+    pub(super) fn widen(&mut self, budget: impl FnOnce() -> Budget) -> Option<u64> {
+        let window = self.receiver.widen(budget);
+        self.is_header_due |= window.is_some();
+        window
+    }
+
     /// Returns the size of the next item, if that now becomes the [`large_item`](Self::large_item).
     pub(super) fn request_item(&mut self) -> Option<u64> {
-        self.needs_credit().then(|| self.receiver.request_item())
+        (self.received.is_none() && self.receiver.needs_credit())
+            .then(|| self.receiver.request_item())
     }
 
     pub(super) fn large_item(&self) -> Option<LargeItem> {
@@ -276,8 +292,10 @@ impl Pair {
         self.receiver.has_items() || self.received.is_some()
     }
 
+    /// Returns whether a reader that found no item now might cause a grant.
     pub(super) fn needs_credit(&self) -> bool {
-        self.received.is_none() && self.receiver.needs_credit()
+        self.received.is_none()
+            && (self.receiver.needs_credit() || self.receiver.is_sender_blocked())
     }
 
     /// The first verdict counts. A success fails if data is missing.

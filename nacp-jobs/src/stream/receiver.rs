@@ -4,10 +4,14 @@ use super::api::Violation;
 use super::budget::{Budget, FIRST_WINDOW};
 use super::items::{Assembler, Items};
 use super::reorder::Reorder;
-use super::segment::End;
+use super::segment::{End, Header};
 
-/// After a first window of 64 KiB, one step completes an item of 1 MiB.
-const STEP_PER_BYTE: u64 = 16;
+/// How far credit may leap for each byte that has arrived. After a first window of 64 KiB, that covers 1 MiB.
+const CREDIT_PER_BYTE: u64 = 16;
+/// What is free but not granted is lost to that round trip, so a grant waits for no more than this part of a large window.
+const GRANTS_PER_WINDOW: u64 = 32;
+/// A smaller grant is not worth its message.
+const MIN_GRANT: u64 = 32 << 10;
 
 /// The offsets are in this order: `taken`, `received`, `credit`.
 #[derive(Debug, Default)]
@@ -20,8 +24,11 @@ pub(super) struct Receiver {
     /// The end of the last item that the reader has asked for beyond the credit.
     requested: u64,
     window: u64,
-    /// Whether the reader has found no item since the last grant.
+    /// What the reader had taken when the window could last double, and whether it has found no item since.
+    reviewed: u64,
     has_waited: bool,
+    /// Whether the sender has used up its credit with the last new data.
+    is_sender_blocked: bool,
     end: Option<(u64, End)>,
 }
 
@@ -56,11 +63,11 @@ impl Receiver {
 
     pub(super) fn handle(
         &mut self,
-        offset: u64,
+        header: &Header,
         data: &[u8],
-        end: Option<End>,
         max_item: u64,
     ) -> Result<(), Violation> {
+        let Header { offset, end, .. } = *header;
         let after = offset + data.len() as u64;
         if after > self.credit {
             return Err("the data exceeds its credit");
@@ -73,6 +80,9 @@ impl Receiver {
             .is_some_and(|(total, _)| after.max(self.highest()) > total)
         {
             return Err("data follows the end");
+        }
+        if !data.is_empty() && after > self.highest() {
+            self.is_sender_blocked = header.is_blocked;
         }
         let repeated = self.received.clamp(offset, after) - offset;
         self.insert(offset + repeated, &data[repeated as usize..], max_item)?;
@@ -139,21 +149,43 @@ impl Receiver {
             && self.received + self.items.missing() > self.credit
     }
 
-    /// Grants another window if half of the last is free. Returns whether the credit has risen.
+    /// Grants another window if enough of the last is free. Returns whether the credit has risen.
     pub(super) fn grant_window(&mut self, budget: impl FnOnce() -> Budget) -> bool {
-        if self.credit - self.taken > self.window / 2 {
+        let free = (self.taken + self.window).saturating_sub(self.credit);
+        let least = MIN_GRANT.min(self.window.div_ceil(2));
+        if free < least.max(self.window / GRANTS_PER_WINDOW) {
             return false;
         }
-        let factor = if std::mem::take(&mut self.has_waited) {
-            2
-        } else {
-            1
-        };
-        self.window = (self.window * factor)
-            .max(FIRST_WINDOW)
-            .min(budget().window());
+        if self.taken - self.reviewed >= self.window / 2 {
+            self.reviewed = self.taken;
+            self.window <<= u8::from(std::mem::take(&mut self.has_waited));
+        }
+        self.set_window(self.window.max(FIRST_WINDOW).min(budget().window()))
+    }
+
+    /// Returns whether both ends would only wait for a round trip, if the reader found no item now.
+    pub(super) const fn is_sender_blocked(&self) -> bool {
+        self.is_sender_blocked
+    }
+
+    /// Widens a window that holds up both ends. Returns the new one, if the credit has risen.
+    pub(super) fn widen(&mut self, budget: impl FnOnce() -> Budget) -> Option<u64> {
+        if !std::mem::take(&mut self.is_sender_blocked) {
+            return None;
+        }
+        let earned = self.window.min(self.received) * CREDIT_PER_BYTE;
+        let window = earned.min(budget().widened_window());
+        // A large item has its own accounting, which must cover all of it or nothing.
+        if window <= self.window || self.taken + window < self.requested {
+            return None;
+        }
+        self.requested = 0;
+        self.set_window(window).then_some(window)
+    }
+
+    fn set_window(&mut self, window: u64) -> bool {
         let before = self.credit;
-        self.credit = before.max(self.taken + self.window);
+        (self.window, self.credit) = (window, before.max(self.taken + window));
         self.credit > before
     }
 
@@ -168,7 +200,7 @@ impl Receiver {
             size: self.requested - self.taken,
             received: self.received - self.taken,
             granted: self.credit - self.taken,
-            max_step: self.received.saturating_mul(STEP_PER_BYTE),
+            max_step: self.received.saturating_mul(CREDIT_PER_BYTE),
         })
     }
 

@@ -19,7 +19,7 @@ impl Side {
     }
 }
 
-/// How an input ends.
+/// How a stream ends. Only an input is reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
     Complete,
@@ -34,6 +34,7 @@ pub(super) struct Header {
     pub(super) stops: bool,
     pub(super) cancels: bool,
     pub(super) is_starting: bool,
+    pub(super) is_blocked: bool,
     pub(super) id: u64,
     pub(super) credit: u64,
     pub(super) offset: u64,
@@ -45,6 +46,7 @@ const RESET: u8 = 4;
 const STOP: u8 = 8;
 const CANCEL: u8 = 16;
 const STARTING: u8 = 32;
+const BLOCKED: u8 = 64;
 
 impl Header {
     pub(super) const LEN: usize = 25;
@@ -56,6 +58,7 @@ impl Header {
             stops: false,
             cancels: true,
             is_starting: false,
+            is_blocked: false,
             id,
             credit: 0,
             offset: 0,
@@ -70,7 +73,8 @@ impl Header {
             | flag(RESET, self.end == Some(End::Reset))
             | flag(STOP, self.stops)
             | flag(CANCEL, self.cancels)
-            | flag(STARTING, self.is_starting);
+            | flag(STARTING, self.is_starting)
+            | flag(BLOCKED, self.is_blocked);
         bytes[1..].copy_from_slice(
             [self.id, self.credit, self.offset]
                 .map(u64::to_be_bytes)
@@ -95,10 +99,11 @@ impl Header {
             } else {
                 Side::Caller
             },
-            end: end.filter(|_| !has(WORKER)),
+            end: end.filter(|end| *end == End::Complete || !has(WORKER)),
             stops: has(STOP),
             cancels: has(CANCEL) && !has(WORKER),
             is_starting: has(STARTING) && has(WORKER),
+            is_blocked: has(BLOCKED),
             id: number()?,
             credit: number()?,
             offset: number()?,

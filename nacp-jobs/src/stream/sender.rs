@@ -157,6 +157,11 @@ impl Sender {
         self.written.min(self.credit) - self.sent
     }
 
+    /// Returns whether nothing can follow a span without more credit.
+    pub(super) fn is_blocked_after(&self, span: &Span) -> bool {
+        !span.data.is_empty() && span.offset + span.data.len() as u64 == self.credit
+    }
+
     pub(super) fn has_span(&self) -> bool {
         self.sendable() > 0 || !self.lost.is_empty() || self.due_end().is_some()
     }

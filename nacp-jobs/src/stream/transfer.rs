@@ -35,6 +35,8 @@ pub(super) struct Route {
     turns: VecDeque<StreamOwner>,
     flight: Flight,
     pace: Pace,
+    /// The largest window that a stream from the app has been widened to.
+    widest: u64,
     /// The unknown ids that have yet to be cancelled.
     cancels: SortedSet<u64>,
     charge: Option<Charge>,
@@ -46,6 +48,10 @@ impl Route {
             self.turns.reserve_exact(1);
         }
         self.turns.push_back(owner);
+    }
+
+    pub(super) fn handle_widened(&mut self, window: u64) {
+        self.widest = self.widest.max(window);
     }
 
     pub(super) fn account(&mut self, node: &Node, app: &AppId) {
@@ -106,6 +112,12 @@ impl Route {
 }
 
 impl Streams {
+    /// Returns the first grant for a stream from this app.
+    pub(super) fn first_window(&mut self, io: &Io, app: &AppId) -> u64 {
+        let widest = self.routes.get(app).map_or(0, |route| route.widest);
+        self.ledger.first_window(&io.node, app, widest)
+    }
+
     pub(super) fn transmit(&mut self, io: &mut Io, app: &AppId) {
         let Some((route, limits)) = self.routes.get_mut(app).zip(io.node.segment_limits(app))
         else {
@@ -272,6 +284,8 @@ impl Streams {
         {
             tracing::warn!(%from, violation, "ending a job whose peer has broken the rules of streams");
             self.fail(owner, StreamFailure::Violation(violation), violation);
+        } else if let (StreamOwner::Call(call), Some(Ok(()))) = (owner, entry.pair.received()) {
+            self.commands.push_back(Command::Succeed(call));
         }
     }
 

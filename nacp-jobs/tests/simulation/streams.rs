@@ -1,13 +1,14 @@
 //! Simulation of jobs with streams (specification, section 17).
 //!
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
-//! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`] and [`violations`] are
-//! directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some of them hostile.
+//! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`], [`windows`], [`early_ends`]
+//! and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some of them hostile.
 //! [`restarts`] and [`watches`] each run a [`fleet`] of other programs on the same network.
 
 mod aborts;
 mod coverage;
 mod crowd;
+mod early_ends;
 mod ends;
 mod fleet;
 mod hand;
@@ -23,6 +24,7 @@ mod silence;
 mod violations;
 mod watcher;
 mod watches;
+mod windows;
 mod world;
 
 use std::collections::BTreeMap;

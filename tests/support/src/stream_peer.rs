@@ -14,6 +14,7 @@ pub const END: u8 = 2;
 pub const RESET: u8 = 4;
 pub const STOP: u8 = 8;
 pub const CANCEL: u8 = 16;
+pub const BLOCKED: u8 = 64;
 
 /// The endpoint's limits, in bytes.
 pub const WINDOW: u64 = 16 << 10;
@@ -52,18 +53,26 @@ pub struct Opening {
 
 impl StreamPeer {
     /// Connects the two, after `prepare` has had the endpoint.
-    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
     pub fn new(prepare: impl FnOnce(&mut Endpoint, Instant)) -> Self {
+        Self::with_limits(WINDOW, MEMORY_MAX, prepare)
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
+    pub fn with_limits(
+        window: u64,
+        memory_max: u64,
+        prepare: impl FnOnce(&mut Endpoint, Instant),
+    ) -> Self {
         let now = Instant::now();
         let [inner, mut node] = ["endpoint", "peer"].map(|name| {
             let config = Config::new(AppId::new(name).unwrap())
                 .heartbeat_interval(None)
                 .max_message_bytes(MAX_ITEM.into())
-                .memory_max(MEMORY_MAX);
+                .memory_max(memory_max);
             Node::new(config, now, 0.0, [name.as_bytes()[0]; 32]).unwrap()
         });
         let mut config = nacp_jobs::Config::default();
-        config.stream_window = WINDOW;
+        config.stream_window = window;
         let mut endpoint = Endpoint::new(inner, config, now, Duration::ZERO);
         endpoint.add_handler(now, "plain".into(), None);
         for (name, streaming) in [("duplex", Streaming::Input), ("output", Streaming::Output)] {
@@ -145,6 +154,11 @@ impl StreamPeer {
     pub fn exchange(&mut self) {
         self.poll();
         while self.deliver(0) | self.deliver(1) {}
+    }
+
+    /// Delivers only the endpoint's messages, so that the node's ACKs share a read with what it sends next.
+    pub fn deliver_to_node(&mut self) {
+        self.deliver(0);
     }
 
     fn deliver(&mut self, side: usize) -> bool {

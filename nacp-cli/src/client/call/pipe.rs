@@ -96,7 +96,7 @@ impl Pipe<'_> {
             tokio::select! {
                 biased;
                 Err(failure) = upload::run(&mut input, progress) => Err(failure),
-                // The output ends with the job, so any remaining input is of no use.
+                // The output ends with the handler, so any remaining input is of no use.
                 written = download::run(&mut output, progress) => written?.map_err(|error| self.failure(error)),
                 Err(failure) = self.follow(&peer, &mut job) => Err(failure),
             }

@@ -212,7 +212,10 @@ impl Group {
                 if task.key.is_some() {
                     worker.is_usable()
                 } else {
+                    // A program that has read an output to its end expects that slot to be free.
+                    let mut assigned = worker.assigned.iter();
                     worker.has_slot()
+                        || (worker.is_usable() && assigned.any(|it| cx.caller.has_succeeded(*it)))
                 }
             };
             if !self.workers.values().any(can_take) {

@@ -69,6 +69,12 @@ pub(super) const SITUATIONS: &[Situation] = &[
     ("an abort", |_, job| {
         job.seen.is_given_up && job.seen.interrupted == Some(Interrupted::Aborted)
     }),
+    ("an output that ends before its response", |_, job| {
+        job.seen.has_ended_early && job.seen.was_offline && job.has_succeeded()
+    }),
+    ("a small relay window", |setup, job| {
+        setup.has_gateway && setup.has_small_gateway && completes(job)
+    }),
     ("a lost caller", |_, job| {
         matches!(job.seen.interrupted, Some(Interrupted::Cancelled(_)))
     }),

@@ -151,7 +151,7 @@ fn an_app_keeps_its_share_of_credit_when_others_leave_all_the_rest_unused() {
     ];
     let rounds =
         [Vec::new(), hostile].map(|others| upload_beside(256 * MIB, others, vec![1000; 1000]));
-    assert_eq!(rounds, [5, 10]);
+    assert_eq!(rounds, [5, 8]);
 }
 
 /// Returns the rounds of an upload of the largest item, while a peer may have a reservation.

@@ -60,7 +60,12 @@ fn link_config(env: &Env, index: usize) -> Config {
         // Without heartbeats, no unrelated traffic can hide a stall.
         .heartbeat_interval(setup.ends_links.then_some(Duration::from_secs(20)));
     if index == GATEWAY {
-        return config.is_gateway(true);
+        let buffer = if setup.has_small_gateway {
+            16 << 10
+        } else {
+            64 << 20
+        };
+        return config.is_gateway(true).relay_max_bytes(buffer);
     }
     let events = Handler::ALL.map(|handler| Entry {
         name: handler.name().into(),

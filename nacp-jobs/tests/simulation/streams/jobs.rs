@@ -145,7 +145,11 @@ impl Host {
                 self.ends.get_mut(&Run(run?))?.is_paused = signal == Signal::Pause;
             }
             Effect::Interrupt { run, reason } => {
-                env.jobs[self.ends.get(&Run(run))?.job].seen.interrupted = Some(reason);
+                let job = &mut env.jobs[self.ends.get(&Run(run))?.job];
+                if job.seen.interrupted.replace(reason).is_none() {
+                    job.seen.is_interrupted_late =
+                        job.seen.has_returned && job.output.written.is_whole && !job.plan.is_plain;
+                }
             }
             Effect::Part {
                 call,
@@ -164,6 +168,7 @@ impl Host {
                     "a call finishes twice"
                 );
                 record.seen.finished_at = Some(env.at);
+                record.seen.has_ended_early = record.output.read_end == Some(Ok(()));
                 if record.plan.is_plain {
                     ends.wake(env, Half::Reader, Wait::Effect);
                 }

@@ -73,14 +73,25 @@ pub(super) fn check_job(job: &Record) {
         );
     }
     let must_fail = job.plan.error.is_some()
-        || job.seen.interrupted.is_some()
+        || (job.seen.interrupted.is_some() && !job.seen.is_interrupted_late)
         || job.seen.has_refused_part
         || matches!(job.input.read_end, Some(Err(_)));
     assert!(
         !(must_fail && job.has_succeeded()),
         "17.5.3 a failed job succeeds: {job:?}"
     );
-    let seen = &job.seen;
+    let (seen, has_ended) = (&job.seen, job.output.read_end == Some(Ok(())));
+    assert!(
+        !has_ended || (seen.has_returned && !must_fail),
+        "17.5.2 the output of a failed job looks complete: {job:?}"
+    );
+    // Only what keeps the worker from seeing its ACKs may make it disagree.
+    let may_fail = seen.has_lost_link || seen.is_poisoned || job.plan.timeout.is_some();
+    let has_response = matches!(seen.outcome, Some(Outcome::Response { .. }));
+    assert!(
+        !(has_ended && has_response) || job.has_succeeded() || may_fail,
+        "17.5.3 a failure follows the end of the output: {job:?}"
+    );
     if seen.has_lost_link || seen.is_given_up || seen.is_poisoned {
         return;
     }

@@ -21,8 +21,12 @@ pub(super) struct Seen {
     pub(super) has_started: bool,
     pub(super) has_returned: bool,
     pub(super) interrupted: Option<Interrupted>,
+    /// Whether the handler had returned and its output stream was whole before the first interruption.
+    pub(super) is_interrupted_late: bool,
     pub(super) outcome: Option<Outcome>,
     pub(super) finished_at: Option<u64>,
+    /// Whether the caller had read the end of the output by then.
+    pub(super) has_ended_early: bool,
     /// Whether rule 4.4.4 has failed its request or its response, which carry the application's values like any other.
     pub(super) is_poisoned: bool,
     /// Whether the caller has aborted or released it.

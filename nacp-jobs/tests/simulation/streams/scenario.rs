@@ -31,6 +31,8 @@ pub(super) struct Setup {
     pub(super) ends_links: bool,
     /// Whether a node is sometimes short of memory when a job's request or part arrives.
     pub(super) has_shortages: bool,
+    /// Whether the gateway announces a relay window below the largest item.
+    pub(super) has_small_gateway: bool,
 }
 
 #[derive(Debug)]
@@ -133,6 +135,7 @@ impl Setup {
             has_calls: rng.one_in(2),
             ends_links: rng.one_in(4),
             has_shortages: false,
+            has_small_gateway: false,
         }
     }
 

@@ -41,6 +41,7 @@ impl World {
         let mut rng = Rng::new(seed);
         let mut setup = Setup::new(&mut rng);
         setup.has_shortages = seed % 7 == 3;
+        setup.has_small_gateway = seed % 5 == 2;
         Self::of(setup, rng, is_traced)
     }
 

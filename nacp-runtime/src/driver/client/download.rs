@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The output of a method, as a [`Stream`]. It ends without an error only if the method has succeeded and every item has been read.
-/// Any failure is its last item.
+/// Any failure is its last item. It does not wait for the job's response, which has no value.
 ///
 /// Call [`start`](Self::start) to send the request, and to let any input flow. Otherwise both happen only as this stream is read.
 ///
