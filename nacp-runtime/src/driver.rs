@@ -7,6 +7,7 @@
 //! The other modules here are the public operations and the tasks. The parts are outside, and cannot reach the driver.
 
 mod accept;
+mod backstop;
 mod call;
 mod cancelling;
 mod client;
@@ -64,6 +65,7 @@ use crate::mutex::Mutex;
 use crate::observers::{Observers, links::Watches, notices::Notices, remotes::Remotes};
 use crate::pending::Pending;
 use crate::serving::{Serving, handlers::Handlers};
+use backstop::Backstop;
 pub use call::Call;
 pub use client::{
     DetachedCall, Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload,
@@ -102,6 +104,7 @@ pub struct Driver {
     published: metrics::Published,
     timer: Notify,
     flush: Notify,
+    backstop: Backstop,
     members_changed: Notify,
     /// Notified when the network changes.
     network: Notify,
@@ -206,6 +209,7 @@ impl Driver {
             published: metrics::Published::default(),
             timer: Notify::new(),
             flush: Notify::new(),
+            backstop: Backstop::default(),
             members_changed: Notify::new(),
             network: Notify::new(),
             is_draining: AtomicBool::new(false),

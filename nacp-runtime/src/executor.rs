@@ -10,6 +10,7 @@ pub(crate) mod queue;
 pub(crate) mod scheduler;
 mod shared_task;
 pub(crate) mod start_order;
+pub(crate) mod ticker;
 pub(crate) mod watchdog;
 
 use std::future::poll_fn;

@@ -16,6 +16,8 @@ pub(crate) struct Flusher {
     /// When the timer task wakes next.
     armed: Option<Instant>,
     unsent: usize,
+    /// When the first of them was left to the flush task.
+    since: Option<Instant>,
     due: Option<Instant>,
     /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint. If tokio
     /// resumed that task before the ready ones, writes would only be smaller.
@@ -30,10 +32,13 @@ pub(crate) enum Unsent {
 
 impl Flusher {
     /// Counts an event that is left to the flush task.
-    pub(crate) const fn postpone(&mut self) -> Unsent {
+    pub(crate) const fn postpone(&mut self, now: Instant) -> Unsent {
         self.unsent += 1;
         match self.unsent {
-            1 => Unsent::First,
+            1 => {
+                self.since = Some(now);
+                Unsent::First
+            }
             2..=MAX_UNSENT => Unsent::More,
             _ => Unsent::TooMany,
         }
@@ -42,6 +47,11 @@ impl Flusher {
     /// Returns whether the flush task is about to run anyway.
     pub(crate) const fn has_unsent(&self) -> bool {
         self.unsent > 0
+    }
+
+    /// Returns whether neither task has run in time.
+    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
+        self.has_unsent() && self.since.is_some_and(|since| since + MAX_DELAY <= now)
     }
 
     /// Limits how long events wait. Returns whether the timer task must be woken.

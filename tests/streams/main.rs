@@ -1,6 +1,7 @@
-//! Streams through the public API (specification, section 17), in virtual time.
+//! Streams through the public API (specification, section 17). All but [`computing`] run in virtual time.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod computing;
 mod control;
 mod distance;
 mod endings;

@@ -28,6 +28,8 @@ const ITEMS_PER_UNIT: u8 = 8;
 pub struct StreamWriter {
     end: End,
     is_writable: bool,
+    /// For the next item. See [`Backstop::poll_turn`](super::Backstop::poll_turn).
+    yields_until: Option<usize>,
     must_close: bool,
     is_closed: bool,
 }
@@ -96,6 +98,7 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
     let writer = StreamWriter {
         end: end.clone(),
         is_writable: false,
+        yields_until: None,
         must_close: false,
         is_closed: false,
     };
@@ -155,6 +158,12 @@ impl StreamWriter {
     /// Polls for room for one item.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
+        ready!(
+            self.end
+                .driver
+                .backstop
+                .poll_turn(cx, &mut self.yields_until)
+        );
         if self.is_writable {
             return self.end.poll_turn(cx).map(Ok);
         }
@@ -188,7 +197,7 @@ impl StreamWriter {
     ) -> Result<(), StreamFailure> {
         let driver = &self.end.driver;
         let mut state = driver.lock();
-        self.is_writable = false;
+        (self.is_writable, self.yields_until) = (false, None);
         let written = write(&mut state.endpoint, self.end.owner)?;
         self.is_writable = written.is_writable;
         if written.fills_segment {

@@ -33,7 +33,7 @@ pub(super) async fn run(driver: Arc<Driver>) {
 
 /// Leaves the effects of an input to the flush task, which batches them with later ones.
 pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, now: Instant) {
-    let (scheduler, unsent) = (&driver.scheduler, state.flusher.postpone());
+    let (scheduler, unsent) = (&driver.scheduler, state.flusher.postpone(now));
     let needs_timer = scheduler.watchdog().is_some() && state.flusher.limit_delay(now);
     drop(state);
     if needs_timer {
@@ -41,7 +41,10 @@ pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, n
     }
     match unsent {
         // It runs when the caller yields. On another thread it would send smaller batches and contend for the lock.
-        Unsent::First => driver.flush.notify_one(),
+        Unsent::First => {
+            driver.expect_flush();
+            driver.flush.notify_one();
+        }
         Unsent::More => {}
         Unsent::TooMany => scheduler.hand_off(|| driver.feed(Flush::Now, |_, _| {})),
     }
@@ -51,6 +54,7 @@ pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, n
 pub(super) async fn flush(driver: Arc<Driver>) {
     loop {
         driver.flush.notified().await;
+        driver.backstop.handle_flush_task();
         driver.feed(Flush::Now, |_, _| {});
     }
 }

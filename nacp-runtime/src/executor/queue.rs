@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, MutexGuard};
+use std::task::{Context, Poll, Waker};
 
-use futures_util::FutureExt as _;
 use nacp_proto::Payload;
 
 use super::pace::Pace;
@@ -12,6 +12,9 @@ use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Answers, Host, Running, SharedHandler};
 use crate::mutex::Mutex;
 use crate::run::Run;
+
+/// It wakes nothing, but a handler that is pending after its first poll is always polled again.
+pub(crate) static FIRST_POLL: &Waker = Waker::noop();
 
 /// One caller's requests that have not started. The node's limits on requests and jobs bound it.
 pub(crate) struct Queue<H>(Mutex<State<H>>);
@@ -94,7 +97,10 @@ impl<H: Host> Queue<H> {
         let number = state.polls;
         drop(state);
         // A finished future is dropped before the queue is locked again.
-        let poll = || (&mut future).now_or_never().ok_or(future);
+        let poll = || match future.as_mut().poll(&mut Context::from_waker(FIRST_POLL)) {
+            Poll::Ready(answer) => Ok(answer),
+            Poll::Pending => Err(future),
+        };
         let polled = host.scheduler().watch(poll);
         let mut state = self.lock();
         if state.polls == number {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::future::{BoxFuture, Either, select};
-use tokio::runtime::Handle;
+use tokio::runtime::{EnterGuard, Handle};
 use tokio::task::JoinHandle;
 use tokio::task::coop::unconstrained;
 use tokio_util::task::AbortOnDropHandle;
@@ -82,6 +82,11 @@ impl Scheduler {
                 tracking.get_or_insert_with(|| Arc::new(TrackingWaker(cx.waker().clone())).into());
             task.as_mut().poll(&mut Context::from_waker(waker))
         }));
+    }
+
+    /// Lets a thread outside the runtime use its clock and resources.
+    pub(crate) fn enter_context(&self) -> EnterGuard<'_> {
+        self.runtime.enter()
     }
 
     /// Awaits a future that needs tokio. For a caller outside tokio it runs as a task, and is `None` if the runtime has shut down.

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use nacp_proto::{AppId, Payload};
 
 use super::queue::{Queue, Queues, Request};
-use super::watchdog::{SECOND_REPORT_TICKS, TICK};
+use super::ticker::TICK;
+use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Host, SharedHandler};
 use crate::per_caller::PerCaller;
 use crate::run::Run;

@@ -1,0 +1,90 @@
+//! Items leave although their senders keep every thread of the runtime.
+
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+use nacp::stream::Sender;
+use nacp::{JobContext, NApp};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::support::Done;
+
+/// More than the 8 segments that the server may leave unacknowledged, so it must also read.
+const TOKENS: u32 = 30;
+
+/// Tells each handler that the client has its last token.
+type Receipts = Arc<[Mutex<mpsc::Receiver<()>>]>;
+
+/// Never waits asynchronously: in place of a computation, it blocks its thread until the token has arrived.
+async fn tokens(receipts: Receipts, _: JobContext, index: usize, mut output: Sender<u32>) -> Done {
+    for token in 0..TOKENS {
+        if token % 10 == 5 {
+            // As a callback would, which cannot wait.
+            output.send(token).now_or_never().unwrap()?;
+        } else {
+            output.send(token).await?;
+        }
+        let receipt = receipts[index]
+            .lock()
+            .unwrap()
+            .recv_timeout(Duration::from_secs(30));
+        assert_eq!(receipt, Ok(()), "token {token} has not left");
+    }
+    Ok(())
+}
+
+fn assert_tokens_leave(runtime: Runtime, streams: usize) {
+    let (receipts, received): (Vec<_>, Vec<_>) = (0..streams).map(|_| mpsc::channel()).unzip();
+    let received: Receipts = received.into_iter().map(Mutex::new).collect();
+    let server = NApp::builder("server")
+        .job("tokens", (received, tokens))
+        .queue_max_count(32);
+    let server = runtime
+        .block_on(server.listen("127.0.0.1:0").start())
+        .unwrap();
+    let target = format!("server@{}", server.listen_addrs()[0]);
+    let (done, is_done) = tokio::sync::oneshot::channel::<()>();
+    let serving = std::thread::spawn(move || runtime.block_on(is_done));
+    Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap()
+        .block_on(async {
+            let client = NApp::builder("client").start().await.unwrap();
+            client.connect(target.as_str()).await.unwrap();
+            let read = async |(index, receipts): (usize, mpsc::Sender<()>)| {
+                let (_, mut output, _) = client
+                    .run("server", "tokens", &index)
+                    .open::<(), u32>()
+                    .await
+                    .unwrap();
+                for token in 0..TOKENS {
+                    assert_eq!(output.recv().await.unwrap(), Some(token));
+                    receipts.send(()).unwrap();
+                }
+                assert_eq!(output.recv().await.unwrap(), None);
+            };
+            join_all(receipts.into_iter().enumerate().map(read)).await;
+        });
+    done.send(()).unwrap();
+    serving.join().unwrap().unwrap();
+}
+
+#[test]
+fn tokens_leave_while_handlers_compute_on_every_thread() {
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build();
+    assert_tokens_leave(runtime.unwrap(), 3);
+}
+
+#[test]
+fn tokens_leave_while_a_handler_computes_on_the_only_thread() {
+    assert_tokens_leave(
+        Builder::new_current_thread().enable_all().build().unwrap(),
+        1,
+    );
+}
