@@ -36,6 +36,10 @@ pub enum Workload {
     S4,
     /// Sequential calls beside an upload on their connection.
     S5,
+    /// S2 at a round trip of 100 ms.
+    S6,
+    /// A download of 1 MiB at 100 ms, after one of 16 MiB.
+    S7,
     /// Changes of a value with 10,000 watchers on their own connections.
     V1,
     /// The same with all watchers on one connection.
@@ -68,7 +72,7 @@ pub enum Workload {
 
 impl Workload {
     pub fn needs_streams(self) -> bool {
-        (Workload::S1..=Workload::S5).contains(&self)
+        (Workload::S1..=Workload::S7).contains(&self)
     }
 
     pub fn needs_watches(self) -> bool {
@@ -106,6 +110,8 @@ impl Workload {
             Workload::S3 => "s3",
             Workload::S4 => "s4",
             Workload::S5 => "s5",
+            Workload::S6 => "s6",
+            Workload::S7 => "s7",
             Workload::V1 => "v1",
             Workload::V2 => "v2",
             Workload::D1 => "d1",
@@ -144,6 +150,8 @@ pub enum PeerId {
     RawInline,
     /// raw-batched under an API of one future for each call
     RawCalls,
+    /// Unframed bytes with the window of the streams: the ceiling of an upload at a distance
+    RawStream,
     /// tarpc over TCP with its bincode transport, and a handler that awaits
     Tarpc,
     /// The same with a handler that returns at once
@@ -274,6 +282,8 @@ impl PeerId {
             _ if !self.suits(workload) => {
                 Some("message, spool and job workloads have separate peers")
             }
+            (RawStream, Workload::S2 | Workload::S6) => None,
+            (RawStream, _) => Some("it only shows what the proxy allows an upload"),
             (NacpSpool, _) | (Mqtt, Workload::D3 | Workload::D4) => None,
             (_, Workload::D6) => Some("it compares the spool with itself"),
             (Sqlite | Append, Workload::D3 | Workload::D4) => Some("it delivers nothing"),

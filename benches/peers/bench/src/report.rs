@@ -1,30 +1,10 @@
-//! The figures of a run, their tables, and the limits on some of them.
+//! The figures of a run, and their tables.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
 use crate::cells::{PeerId, Workload};
-
-/// Unlike rates, counts hardly depend on the machine, so a release must keep them. The time to open a spool does
-/// depend on it, but its limit is far above the usual figure.
-const LIMITS: [(PeerId, &str, f64); 15] = [
-    (PeerId::NacpStream, "s2_round_trips", 3.0),
-    (PeerId::NacpStream, "s3_client_mib", 64.0),
-    (PeerId::NacpStream, "s3_server_mib", 64.0),
-    (PeerId::NacpStream, "s4_client_kib", 4.0),
-    (PeerId::NacpStream, "s4_server_kib", 4.0),
-    (PeerId::Nacp, "v1_server_kib", 5.0),
-    (PeerId::Nacp, "v2_server_kib", 5.0),
-    (PeerId::Nacp, "w9_writes", 2.1),
-    (PeerId::Nacp, "w10_writes", 2.1),
-    (PeerId::NacpSpool, "d6_mib", 16.0),
-    (PeerId::NacpSpool, "d6_warm_open_s", 2.0),
-    (PeerId::NacpSpool, "d6_cold_open_s", 2.0),
-    (PeerId::NacpSpool, "d6_growth", 1.2),
-    (PeerId::NacpHub, "j4_syncs", 1.1),
-    (PeerId::NacpHubPostgres, "j4_syncs", 1.1),
-];
 
 struct Column {
     metric: &'static str,
@@ -62,6 +42,14 @@ const COLUMNS: &[Column] = &[
     column("s4_server_kib", Workload::S4, "S4 server KiB"),
     column("s5_p99_us", Workload::S5, "S5 p99 µs"),
     column("s5_mb_s", Workload::S5, "S5 MB/s"),
+    column("s6_round_trips", Workload::S6, "S6 round trips"),
+    column("s6_mb_s", Workload::S6, "S6 MB/s"),
+    column(
+        "s7_first_round_trips",
+        Workload::S7,
+        "S7 round trips, 16 MiB",
+    ),
+    column("s7_round_trips", Workload::S7, "S7 round trips, 1 MiB"),
     column("v1_single_us", Workload::V1, "V1 server µs/value"),
     column("v1_burst_us", Workload::V1, "V1 in a burst"),
     column("v1_pause_us", Workload::V1, "V1 server µs/pause"),
@@ -119,6 +107,12 @@ const fn column(metric: &'static str, workload: Workload, title: &'static str) -
         workload,
         title,
     }
+}
+
+/// The workload that measures a metric of the tables.
+pub fn workload_of(metric: &str) -> Workload {
+    let column = COLUMNS.iter().find(|column| column.metric == metric);
+    column.expect("the metric has a column").workload
 }
 
 #[derive(Serialize)]
@@ -197,7 +191,7 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
     });
     out += "\nAs multiples of the counterpart (see README.md) in the same round.\n\n";
     out += &table(plan, |peer, column| {
-        report.ratio(peer, peer.counterpart(column.workload)?, column.metric)
+        report.shown_ratio(peer, peer.counterpart(column.workload)?, column.metric)
     });
     let mut with_floor = plan.1.to_vec();
     with_floor.retain(|&workload| PeerId::Append.skip(workload).is_none());
@@ -205,7 +199,7 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
         out += "\nAs multiples of `append` in the same round.\n\n";
         let peers = [PeerId::NacpSpool, PeerId::Sqlite];
         out += &table((&peers, &with_floor), |peer, column| {
-            report.ratio(peer, PeerId::Append, column.metric)
+            report.shown_ratio(peer, PeerId::Append, column.metric)
         });
     }
     for lossy in report
@@ -232,33 +226,22 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
 }
 
 impl Report {
-    /// Describes each figure of a planned cell whose median exceeds its limit, or is missing.
-    pub fn excesses(&self, is_planned: impl Fn(PeerId, Workload) -> bool) -> Vec<String> {
-        let excess = |&(peer, metric, limit): &(PeerId, &str, f64)| {
-            let median = self.figure(peer, metric).map(|figure| figure.median);
-            let shown = median.map_or("not measured".into(), |median| format!("{median:.3}"));
-            let text = format!(
-                "{metric} of {} is {shown}; its limit is {limit}",
-                peer.name()
-            );
-            median.is_none_or(|median| median > limit).then_some(text)
-        };
-        let applies = |&&(peer, metric, _): &&(PeerId, &str, f64)| {
-            let column = COLUMNS.iter().find(|column| column.metric == metric);
-            column.is_none_or(|column| is_planned(peer, column.workload))
-        };
-        LIMITS.iter().filter(applies).filter_map(excess).collect()
-    }
-
     /// Returns the median and range of the ratios between two peers within each round.
-    fn ratio(&self, peer: PeerId, base: PeerId, metric: &str) -> Option<[String; 3]> {
+    pub fn ratio(&self, peer: PeerId, base: PeerId, metric: &str) -> Option<[f64; 3]> {
         let (ours, base) = (self.figure(peer, metric)?, self.figure(base, metric)?);
         let both = ours.runs.iter().zip(&base.runs);
         let ratios = both.filter_map(|(ours, base)| Some((*ours)? / (*base)?));
-        Some(spread(ratios)?.map(|ratio| format!("{ratio:.2}")))
+        spread(ratios)
     }
 
-    fn figure(&self, peer: PeerId, metric: &str) -> Option<&Figure> {
+    fn shown_ratio(&self, peer: PeerId, base: PeerId, metric: &str) -> Option<[String; 3]> {
+        Some(
+            self.ratio(peer, base, metric)?
+                .map(|ratio| format!("{ratio:.2}")),
+        )
+    }
+
+    pub fn figure(&self, peer: PeerId, metric: &str) -> Option<&Figure> {
         let mut figures = self.figures.iter();
         figures.find(|figure| figure.peer == peer.name() && figure.metric == metric)
     }

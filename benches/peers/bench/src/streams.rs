@@ -2,34 +2,37 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::{future::BoxFuture, stream::BoxStream};
 use tokio::time::sleep;
 
 use crate::{
     cells::Workload,
+    distance,
     measure::{peak_rss_kib, quantile, rss_kib},
     peers::{Kind, Peer, payload},
-    proxy::delayed,
     tally::TALLY,
     workload::{Sample, Setup, per_second},
 };
 
 /// nacp's default, which tonic gets too.
 pub const WINDOW: u32 = 8 << 20;
-pub const ROWS: usize = 200;
-const SMALL: usize = 64;
-const CHUNK: usize = 256 << 10;
-const ROUND_TRIP: Duration = Duration::from_millis(20);
+pub const SMALL: usize = 64;
+pub const CHUNK: usize = 256 << 10;
+pub const DOWNLOAD_CHUNK: usize = 64 << 10;
 
 /// A peer whose `publish` is an upload, which returns when the server has read it.
 pub trait StreamPeer: Peer {
     /// Opens another echoing stream on the same connection.
     fn sibling(&self) -> impl Future<Output = Result<Self>> + Send;
 
-    /// Has the server stream a row `ROWS` times, and returns how many arrived.
-    fn rows(&mut self, row: &Bytes) -> impl Future<Output = Result<usize>> + Send;
+    /// Has the server stream `count` items of `len` bytes.
+    fn download(
+        &mut self,
+        count: usize,
+        len: usize,
+    ) -> impl Future<Output = Result<BoxStream<'static, Result<Bytes>>>> + Send;
 
     /// Makes a plain call on the same connection.
     fn call(&self, payload: &Bytes) -> BoxFuture<'static, Result<()>>;
@@ -46,18 +49,16 @@ pub async fn consume(item: &[u8]) {
 type Metrics = Vec<(&'static str, f64)>;
 
 pub async fn run<P: StreamPeer>(workload: Workload, setup: Setup) -> Result<Sample> {
-    let addr = match workload {
-        Workload::S2 => delayed(setup.server.addr, ROUND_TRIP).await?,
-        _ => setup.server.addr,
-    };
-    let mut client = P::connect(addr).await?;
+    if matches!(workload, Workload::S2 | Workload::S6 | Workload::S7) {
+        return distance::run::<P>(workload, setup).await;
+    }
+    let mut client = P::connect(setup.server.addr).await?;
     client.request(&payload(Kind::Request, SMALL)).await?;
     let metrics = match workload {
         Workload::S1 => vec![(
             "s1_mb_s",
             upload(&mut client, Kind::Notification, setup.scaled(4096)).await?,
         )],
-        Workload::S2 => distant(&setup, client).await?,
         Workload::S3 => slow_reader(&setup, client).await?,
         Workload::S4 => idle(&setup, client).await?,
         Workload::S5 => calls_beside(&setup, client).await?,
@@ -67,28 +68,10 @@ pub async fn run<P: StreamPeer>(workload: Workload, setup: Setup) -> Result<Samp
 }
 
 /// Returns the rate in MB/s, from opening the stream to the response.
-async fn upload(client: &mut impl Peer, kind: Kind, chunks: u64) -> Result<f64> {
+pub async fn upload(client: &mut impl Peer, kind: Kind, chunks: u64) -> Result<f64> {
     let start = Instant::now();
     client.publish(chunks, &payload(kind, CHUNK)).await?;
     Ok(per_second(chunks * CHUNK as u64, start.elapsed()) / 1e6)
-}
-
-async fn distant(setup: &Setup, mut client: impl StreamPeer) -> Result<Metrics> {
-    let start = Instant::now();
-    ensure!(
-        client.rows(&payload(Kind::Request, SMALL)).await? == ROWS,
-        "rows are missing"
-    );
-    Ok(vec![
-        (
-            "s2_round_trips",
-            start.elapsed().div_duration_f64(ROUND_TRIP),
-        ),
-        (
-            "s2_mb_s",
-            upload(&mut client, Kind::Notification, setup.scaled(1024)).await?,
-        ),
-    ])
 }
 
 async fn slow_reader(setup: &Setup, mut client: impl StreamPeer) -> Result<Metrics> {

@@ -9,7 +9,7 @@ use tokio::{sync::mpsc, time::sleep};
 use crate::{
     cells::Workload,
     measure::{cpu_ns, data_segments, rss_kib},
-    workload::{Sample, Setup},
+    workload::{Sample, Setup, sample_of},
 };
 
 const WATCHERS: u64 = 10_000;
@@ -56,8 +56,7 @@ pub async fn run<P: WatchPeer>(workload: Workload, setup: Setup) -> Result<Sampl
         });
     }
     let metrics = measure(&setup, setter, clients).await?;
-    let named = |(name, value)| (format!("{}_{name}", workload.name()), value);
-    Ok(metrics.into_iter().map(named).collect())
+    Ok(sample_of(workload, metrics))
 }
 
 async fn measure<P: WatchPeer>(setup: &Setup, setter: P, mut clients: Vec<P>) -> Result<Metrics> {

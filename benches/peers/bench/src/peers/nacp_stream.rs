@@ -8,13 +8,18 @@ use ::nacp::{
 };
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use futures::{Stream, TryStreamExt, future::BoxFuture, stream};
+use futures::{
+    Stream, StreamExt, TryStreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 
 use super::{
-    Peer,
+    Kind, Peer,
     nacp::{SERVER, connected, listening, typed_echo},
+    payload,
 };
-use crate::streams::{ROWS, StreamPeer, consume};
+use crate::streams::{StreamPeer, consume};
 
 type Done = Result<(), StreamError>;
 
@@ -37,8 +42,9 @@ async fn upload(_: JobContext, (): (), mut input: Receiver<Bytes>) -> Done {
     Ok(())
 }
 
-async fn rows(_: JobContext, row: Bytes, output: Sender<Bytes>) -> Done {
-    output.send_from(repeated(row, ROWS)).await
+async fn download(_: JobContext, (count, len): (usize, usize), output: Sender<Bytes>) -> Done {
+    let item = payload(Kind::Notification, len);
+    output.send_from(repeated(item, count)).await
 }
 
 fn repeated(item: Bytes, count: usize) -> impl Stream<Item = Result<Bytes, Infallible>> {
@@ -69,7 +75,7 @@ impl Peer for Duplex {
             server
                 .job("echo", echo)
                 .job("upload", upload)
-                .job("rows", rows),
+                .job("download", download),
         )
         .await
     }
@@ -113,13 +119,14 @@ impl StreamPeer for Duplex {
         Self::open(self.client.clone())
     }
 
-    async fn rows(&mut self, row: &Bytes) -> Result<usize> {
-        let (_, rows, _) = self
-            .client
-            .run(SERVER, "rows", row)
-            .open::<(), Bytes>()
-            .await?;
-        Ok(rows.try_collect::<Vec<_>>().await?.len())
+    async fn download(
+        &mut self,
+        count: usize,
+        len: usize,
+    ) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let job = self.client.run(SERVER, "download", &(count, len));
+        let (_, items, _) = job.open::<(), Bytes>().await?;
+        Ok(items.err_into().boxed())
     }
 
     fn call(&self, payload: &Bytes) -> BoxFuture<'static, Result<()>> {

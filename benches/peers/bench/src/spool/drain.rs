@@ -38,7 +38,7 @@ impl Route {
     async fn of(workload: Workload, setup: &Setup) -> Result<Self> {
         Ok(match workload {
             Workload::D4 => Route {
-                addr: delayed(setup.server.addr, ROUND_TRIP).await?,
+                addr: delayed(setup.server.addr, ROUND_TRIP)?,
                 records: setup.scaled(DISTANT_WINDOWS) * u64::from(WINDOW),
                 is_distant: true,
             },
