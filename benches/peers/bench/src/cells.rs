@@ -40,6 +40,12 @@ pub enum Workload {
     S6,
     /// A download of 1 MiB at 100 ms, after one of 16 MiB.
     S7,
+    /// Calls beside a download at 10 Mbit/s and 100 ms, with a buffer of 1 s. Needs root.
+    N1,
+    /// A download in the 2 s after a reconnect at 100 Mbit/s and 100 ms. Needs root.
+    N2,
+    /// N1 with BBR instead of CUBIC. Needs root.
+    N3,
     /// Changes of a value with 10,000 watchers on their own connections.
     V1,
     /// The same with all watchers on one connection.
@@ -72,7 +78,11 @@ pub enum Workload {
 
 impl Workload {
     pub fn needs_streams(self) -> bool {
-        (Workload::S1..=Workload::S7).contains(&self)
+        (Workload::S1..=Workload::N3).contains(&self)
+    }
+
+    pub fn needs_path(self) -> bool {
+        (Workload::N1..=Workload::N3).contains(&self)
     }
 
     pub fn needs_watches(self) -> bool {
@@ -112,6 +122,9 @@ impl Workload {
             Workload::S5 => "s5",
             Workload::S6 => "s6",
             Workload::S7 => "s7",
+            Workload::N1 => "n1",
+            Workload::N2 => "n2",
+            Workload::N3 => "n3",
             Workload::V1 => "v1",
             Workload::V2 => "v2",
             Workload::D1 => "d1",
@@ -291,6 +304,7 @@ impl PeerId {
             (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
                 Some("it measures the hub")
             }
+            (GrpcStream, Workload::N2) => Some("its streams end with their connection"),
             (NacpStream | GrpcStream, _) if workload.needs_streams() => None,
             _ if workload.needs_streams() => Some("it has no streams"),
             (Nacp, Workload::V1 | Workload::V2) | (Mqtt, Workload::V1) => None,

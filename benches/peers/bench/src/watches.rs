@@ -8,7 +8,8 @@ use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     cells::Workload,
-    measure::{cpu_ns, data_segments, rss_kib},
+    measure::{cpu_ns, rss_kib},
+    sockets::data_segments,
     workload::{Sample, Setup, sample_of},
 };
 

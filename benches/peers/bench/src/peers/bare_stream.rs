@@ -5,21 +5,29 @@
 use std::net::SocketAddr;
 
 use anyhow::Result;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
+use tokio_util::codec::{BytesCodec, FramedRead};
 
 use super::{dial, listen};
-use crate::streams::{CHUNK, WINDOW};
+use crate::streams::{CHUNK, DOWNLOAD_CHUNK, WINDOW};
 
 /// The server sends a byte back, and another for each chunk that it has read.
 const UPLOAD: u8 = 0;
+/// The server sends without end. This byte leaves with the handshake's last ACK, so it costs no time.
+const DOWNLOAD: u8 = 1;
 
 pub async fn serve() -> Result<SocketAddr> {
     listen(|mut stream| async move {
         let mut chunk = vec![0; CHUNK];
-        stream.read_u8().await?;
+        if stream.read_u8().await? == DOWNLOAD {
+            while stream.write_all(&chunk).await.is_ok() {}
+            return Ok(());
+        }
         stream.write_u8(0).await?;
         while stream.read_exact(&mut chunk).await.is_ok() {
             stream.write_u8(0).await?;
@@ -27,6 +35,13 @@ pub async fn serve() -> Result<SocketAddr> {
         Ok(())
     })
     .await
+}
+
+pub async fn download(addr: SocketAddr) -> Result<BoxStream<'static, Result<Bytes>>> {
+    let mut stream = dial(addr).await?;
+    stream.write_u8(DOWNLOAD).await?;
+    let reads = FramedRead::with_capacity(stream, BytesCodec::new(), DOWNLOAD_CHUNK);
+    Ok(reads.map_ok(Bytes::from).err_into().boxed())
 }
 
 /// An upload with the window of the other streams, and credit for each chunk.
