@@ -6,6 +6,15 @@ use serde::Serialize;
 
 use crate::cells::{PeerId, Workload};
 
+/// The peers that do no more than the machine must, and the workloads in which all others are also given as multiples of them.
+const FLOORS: [(PeerId, &[Workload]); 2] = [
+    (
+        PeerId::RawCalls,
+        &[Workload::W1, Workload::W2, Workload::W9],
+    ),
+    (PeerId::Append, &[Workload::D1, Workload::D2, Workload::D5]),
+];
+
 struct Column {
     metric: &'static str,
     workload: Workload,
@@ -131,6 +140,8 @@ pub struct Report {
     pub started_unix_s: u64,
     pub duration_s: f64,
     pub runtime: &'static str,
+    /// Whether spinners kept the cores from sleeping.
+    pub awake: bool,
     pub rounds: u32,
     pub scale: f64,
     /// The share of the machine that the hypervisor gave to others.
@@ -190,8 +201,13 @@ pub fn spread(values: impl IntoIterator<Item = f64>) -> Option<[f64; 3]> {
 
 pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
     let [others, others_at_most] = report.others_percent;
+    let cores = if report.awake {
+        "cores kept awake"
+    } else {
+        "cores free to sleep"
+    };
     let mut out = format!(
-        "Median (min–max) of {} rounds, tokio runtime {}, {:.0} s. Of the machine, the \
+        "Median (min–max) of {} rounds, tokio runtime {}, {cores}, {:.0} s. Of the machine, the \
          hypervisor took {:.1} %, and other processes had {others:.1} % at the median cell, \
          {others_at_most:.0} % at most.\n\n",
         report.rounds, report.runtime, report.duration_s, report.stolen_percent
@@ -204,14 +220,19 @@ pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
     out += &table(plan, |peer, column| {
         report.shown_ratio(peer, peer.counterpart(column.workload)?, column.metric)
     });
-    let mut with_floor = plan.1.to_vec();
-    with_floor.retain(|&workload| PeerId::Append.skip(workload).is_none());
-    if plan.0.contains(&PeerId::Append) && !with_floor.is_empty() {
-        out += "\nAs multiples of `append` in the same round.\n\n";
-        let peers = [PeerId::NacpSpool, PeerId::Sqlite];
-        out += &table((&peers, &with_floor), |peer, column| {
-            report.shown_ratio(peer, PeerId::Append, column.metric)
-        });
+    for (floor, workloads) in FLOORS {
+        let (mut peers, mut workloads) = (plan.0.to_vec(), workloads.to_vec());
+        peers.retain(|&peer| peer != floor);
+        workloads.retain(|workload| plan.1.contains(workload));
+        if plan.0.contains(&floor) && !workloads.is_empty() {
+            out += &format!(
+                "\nAs multiples of `{}` in the same round.\n\n",
+                floor.name()
+            );
+            out += &table((&peers, &workloads), |peer, column| {
+                report.shown_ratio(peer, floor, column.metric)
+            });
+        }
     }
     for lossy in report
         .figures
