@@ -50,6 +50,12 @@ pub enum Workload {
     V1,
     /// The same with all watchers on one connection.
     V2,
+    /// 10,000 clients reconnect over TLS to a server that was killed and restarted.
+    F1,
+    /// Bytes and packets of a small call over TLS.
+    F2,
+    /// Bytes and packets of an idle hour over TLS.
+    F3,
     /// Durable records from one sender, with a sync for each.
     D1,
     /// Durable records from 64 senders.
@@ -89,6 +95,10 @@ impl Workload {
         matches!(self, Workload::V1 | Workload::V2)
     }
 
+    pub fn needs_fleet(self) -> bool {
+        (Workload::F1..=Workload::F3).contains(&self)
+    }
+
     pub fn needs_spool(self) -> bool {
         (Workload::D1..=Workload::D6).contains(&self)
     }
@@ -99,7 +109,7 @@ impl Workload {
 
     /// The longest that one cell may run.
     pub fn limit(self) -> Duration {
-        let is_long = self.needs_spool() || self >= Workload::J5;
+        let is_long = self.needs_spool() || self.needs_fleet() || self >= Workload::J5;
         Duration::from_secs(if is_long { 900 } else { 120 })
     }
 
@@ -127,6 +137,9 @@ impl Workload {
             Workload::N3 => "n3",
             Workload::V1 => "v1",
             Workload::V2 => "v2",
+            Workload::F1 => "f1",
+            Workload::F2 => "f2",
+            Workload::F3 => "f3",
             Workload::D1 => "d1",
             Workload::D2 => "d2",
             Workload::D3 => "d3",
@@ -234,6 +247,7 @@ impl PeerId {
     pub fn counterpart(self, workload: Workload) -> Option<PeerId> {
         match self {
             PeerId::Nacp if workload.needs_watches() => Some(PeerId::Mqtt),
+            PeerId::Nacp if workload.needs_fleet() => Some(PeerId::MqttRpc),
             PeerId::Nacp => Some(PeerId::Tarpc),
             PeerId::NacpSpool if matches!(workload, Workload::D3 | Workload::D4) => {
                 Some(PeerId::Mqtt)
@@ -289,12 +303,14 @@ impl PeerId {
     pub fn skip(self, workload: Workload) -> Option<&'static str> {
         use PeerId::*;
         match (self, workload) {
-            _ if self.needs_full_build() && !cfg!(feature = "full") => {
+            _ if (self.needs_full_build() || workload.needs_fleet()) && !cfg!(feature = "full") => {
                 Some("it is not in a minimal build")
             }
             _ if !self.suits(workload) => {
                 Some("message, spool and job workloads have separate peers")
             }
+            (Nacp | MqttRpc | Nats, _) if workload.needs_fleet() => None,
+            _ if workload.needs_fleet() => Some("only nacp, mqtt-rpc and nats are set up with TLS"),
             (RawStream, Workload::S2 | Workload::S6) => None,
             (RawStream, _) => Some("it only shows what the proxy allows an upload"),
             (NacpSpool, _) | (Mqtt, Workload::D3 | Workload::D4) => None,

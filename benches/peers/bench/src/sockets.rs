@@ -5,9 +5,22 @@ use std::{collections::BTreeSet, fs, io, os::fd::RawFd};
 use anyhow::{Context, Result, ensure};
 
 // Positions in Linux's `struct tcp_info`, in words.
+const BYTES_ACKED: usize = 30;
+const BYTES_RECEIVED: usize = 32;
+const SEGMENTS_OUT: usize = 34;
+const SEGMENTS_IN: usize = 35;
 const DATA_SEGMENTS_IN: usize = 38;
 const DATA_SEGMENTS_OUT: usize = 39;
 const WORDS: usize = DATA_SEGMENTS_OUT + 1;
+
+/// What a connection has carried in both directions.
+#[derive(Clone, Copy)]
+pub struct Traffic {
+    /// TCP's payload.
+    pub bytes: u64,
+    /// With those that carry no data.
+    pub segments: u64,
+}
 
 /// Another owner's socket, which that owner must keep open.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +60,18 @@ impl Socket {
             io::Error::last_os_error()
         );
         Ok(())
+    }
+
+    pub fn traffic(self) -> Result<Traffic> {
+        let info = self.info()?;
+        let long = |at: usize| {
+            let bytes = [info[at], info[at + 1]].map(u32::to_ne_bytes);
+            bytes.as_flattened().try_into().map(u64::from_ne_bytes)
+        };
+        Ok(Traffic {
+            bytes: long(BYTES_ACKED)? + long(BYTES_RECEIVED)?,
+            segments: u64::from(info[SEGMENTS_OUT]) + u64::from(info[SEGMENTS_IN]),
+        })
     }
 
     fn info(self) -> io::Result<[u32; WORDS]> {

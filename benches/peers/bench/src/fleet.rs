@@ -1,0 +1,119 @@
+//! What a fleet costs its operator over TLS: a restart of the server, and traffic.
+
+mod keys;
+mod mqtt;
+pub mod nacp;
+mod nats;
+mod restart;
+mod traffic;
+
+use std::{
+    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
+    path::Path,
+    process::{Command, Stdio},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use self::{keys::Keys, restart::Presence};
+use crate::{
+    cells::{PeerId, Workload},
+    children::Guard,
+    peers::Peer,
+    runtime::Flavor,
+    workload::{Sample, sample_of},
+};
+
+type Metrics = Vec<(&'static str, f64)>;
+
+/// A server and its client library, with TLS and otherwise their defaults.
+trait System: 'static {
+    type Caller: Peer;
+
+    /// Returns the command that serves at the site. It may write files in the site's folder.
+    fn server(site: &Site) -> Result<Command>;
+
+    /// Starts a client that stays connected until the process exits, and reports when it goes online or offline.
+    fn join(site: &Site, presence: Arc<Presence>) -> impl Future<Output = Result<()>> + Send;
+
+    /// Starts what answers calls, unless the server does that itself.
+    fn respond(site: &Site) -> impl Future<Output = Result<()>> + Send;
+
+    fn caller(site: &Site) -> impl Future<Output = Result<Self::Caller>> + Send;
+}
+
+/// Where a server is, across its restarts.
+struct Site {
+    addr: SocketAddr,
+    keys: Keys,
+    folder: TempDir,
+    flavor: Flavor,
+}
+
+impl Site {
+    fn new(flavor: Flavor) -> Result<Self> {
+        // Below the ephemeral ports, so that no client takes the port while the server is down.
+        let first = 20_000 + (std::process::id() % 1_000) as u16 * 10;
+        let free = (first..first + 10)
+            .find_map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok());
+        let folder = Keys::generate()?;
+        Ok(Site {
+            addr: free.context("no free port")?.local_addr()?,
+            keys: Keys::in_folder(folder.path()),
+            folder,
+            flavor,
+        })
+    }
+
+    fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Starts the server, and waits until it listens.
+    async fn start<S: System>(&self) -> Result<Guard> {
+        let (server, started) = (self.spawn::<S>()?, Instant::now());
+        while TcpStream::connect(self.addr).is_err() {
+            ensure!(
+                started.elapsed() < Duration::from_secs(10),
+                "the server did not listen on {}",
+                self.addr
+            );
+            sleep(Duration::from_millis(10)).await;
+        }
+        Ok(server)
+    }
+
+    fn spawn<S: System>(&self) -> Result<Guard> {
+        let mut command = S::server(self)?;
+        Guard::spawn(
+            command
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null()),
+        )
+    }
+}
+
+pub async fn run(peer: PeerId, workload: Workload, flavor: Flavor, scale: f64) -> Result<Sample> {
+    let site = Site::new(flavor)?;
+    let metrics = match peer {
+        PeerId::Nacp => measure::<nacp::Nacp>(workload, site, scale).await?,
+        PeerId::MqttRpc => measure::<mqtt::Mqtt>(workload, site, scale).await?,
+        PeerId::Nats => measure::<nats::Nats>(workload, site, scale).await?,
+        _ => bail!("{} has no fleet", peer.name()),
+    };
+    Ok(sample_of(workload, metrics))
+}
+
+async fn measure<S: System>(workload: Workload, site: Site, scale: f64) -> Result<Metrics> {
+    let server = site.start::<S>().await?;
+    match workload {
+        Workload::F1 => restart::measure::<S>(&site, server, scale).await,
+        Workload::F2 => traffic::calls::<S>(&site, scale).await,
+        _ => traffic::idle::<S>(&site, scale).await,
+    }
+}

@@ -1,0 +1,72 @@
+//! mosquitto, and rumqttc's clients.
+
+use std::{fs, process::Command, sync::Arc, time::Duration};
+
+use anyhow::Result;
+use rumqttc::{Event, Incoming, MqttOptions, Transport};
+use tokio::time::sleep;
+
+use super::{Site, System, restart::Presence};
+use crate::{
+    children::mosquitto_settings,
+    peers::mqtt::{Connection, Requester, client_with, default_options, respond},
+};
+
+/// rumqttc dials again as soon as it is polled, and leaves any delay to its user.
+const REDIAL: Duration = Duration::from_secs(1);
+/// With rumqttc's 5 s, clients give up before an overloaded mosquitto answers, and their next attempts keep it overloaded.
+const CONNECT_TIMEOUT_S: u64 = 60;
+
+pub struct Mqtt;
+
+fn options(site: &Site) -> Result<MqttOptions> {
+    let mut options = default_options(site.addr);
+    options.set_transport(Transport::tls(fs::read(&site.keys.authority)?, None, None));
+    Ok(options)
+}
+
+impl System for Mqtt {
+    type Caller = Requester;
+
+    fn server(site: &Site) -> Result<Command> {
+        let settings = format!(
+            "{}certfile {}\nkeyfile {}\ntls_version tlsv1.3\n",
+            mosquitto_settings(site.addr),
+            site.keys.certificate.display(),
+            site.keys.key.display()
+        );
+        let (config, mut command) = (site.folder().join("broker.conf"), Command::new("mosquitto"));
+        fs::write(&config, settings)?;
+        command.arg("-c").arg(config);
+        Ok(command)
+    }
+
+    async fn join(site: &Site, presence: Arc<Presence>) -> Result<()> {
+        let (client, mut events) = client_with(options(site)?);
+        events
+            .network_options
+            .set_connection_timeout(CONNECT_TIMEOUT_S);
+        tokio::spawn(async move {
+            let _running = client;
+            loop {
+                match events.poll().await {
+                    Ok(Event::Incoming(Incoming::ConnAck(_))) => presence.set(true),
+                    Ok(_) => {}
+                    Err(_) => {
+                        presence.set(false);
+                        sleep(REDIAL).await;
+                    }
+                }
+            }
+        });
+        Ok(())
+    }
+
+    async fn respond(site: &Site) -> Result<()> {
+        respond(Connection::with_options(options(site)?).await?).await
+    }
+
+    async fn caller(site: &Site) -> Result<Requester> {
+        Requester::new(Connection::with_options(options(site)?).await?).await
+    }
+}

@@ -1,0 +1,65 @@
+//! A nacp server that answers calls itself, and clients that connect with `forever`.
+
+use std::{net::SocketAddr, path::Path, process::Command, sync::Arc};
+
+use ::nacp::{NApp, Tls, link::LinkState};
+use anyhow::Result;
+
+use super::{Site, System, keys::Keys, restart::Presence};
+use crate::peers::nacp::{Calls, SERVER, client_builder, typed_echo};
+
+pub async fn serve(addr: SocketAddr, folder: &Path) -> Result<()> {
+    let keys = Keys::in_folder(folder);
+    let _running = NApp::builder(SERVER)
+        .ability("typed", typed_echo)
+        .tls(Tls::new().identity(keys.certificate, keys.key))
+        .listen(format!("tls://{addr}"))
+        .start()
+        .await?;
+    std::future::pending().await
+}
+
+pub(super) struct Nacp;
+
+async fn client(site: &Site) -> Result<NApp> {
+    let tls = Tls::new().authorities(&site.keys.authority);
+    Ok(client_builder().tls(tls).start().await?)
+}
+
+fn target(site: &Site) -> String {
+    format!("{SERVER}@tls://{}", site.addr)
+}
+
+impl System for Nacp {
+    type Caller = Calls<true>;
+
+    fn server(site: &Site) -> Result<Command> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["fleet", "--rt", site.flavor.name(), &site.addr.to_string()]);
+        command.arg(site.folder());
+        Ok(command)
+    }
+
+    async fn join(site: &Site, presence: Arc<Presence>) -> Result<()> {
+        let client = client(site).await?;
+        let mut changes = client.watch_links();
+        client.connect(target(site)).forever()?;
+        tokio::spawn(async move {
+            let _running = client;
+            while let Some(change) = changes.next().await {
+                presence.set(change.state == LinkState::Online);
+            }
+        });
+        Ok(())
+    }
+
+    async fn respond(_: &Site) -> Result<()> {
+        Ok(())
+    }
+
+    async fn caller(site: &Site) -> Result<Self::Caller> {
+        let client = client(site).await?;
+        client.connect(target(site)).await?;
+        Ok(Calls::new(client))
+    }
+}
