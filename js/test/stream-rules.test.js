@@ -197,6 +197,12 @@ test("17.4.3: the bytes that the shortest round trip has carried do not count to
   assert.deepEqual([100, 110, 120, 130].map(ack), [64, 160, 160, 160]);
 });
 
+test("17.4.3: a round lasts at least one tick of the clock", () => {
+  const limit = new FlightLimit();
+  const ack = () => (limit.handleAck({ bytes: 8 * KIB, sentAt: 0 }, 0), limit.bytes / KIB);
+  assert.deepEqual([ack(), ack(), ack()], [64, 256, 384]);
+});
+
 test("17.4.3: a limit can rise from below the bytes that the shortest round trip has carried", () => {
   const { ack } = measured(100);
   ack(64, 0, 90);

@@ -51,6 +51,7 @@ export class FlightLimit {
     this.bytes = Math.max(Math.min(this.bytes / 2, FIRST_LIMIT), MIN_LIMIT);
     // The next connection may take a longer route.
     this.#shortestRoundTrip = this.#firstDataAt = Infinity;
+    this.#round.beganAt = -Infinity;
   }
 
   /**
@@ -60,7 +61,8 @@ export class FlightLimit {
   #measure({ bytes, sentAt }, now) {
     if (now - sentAt < this.#shortestRoundTrip) [this.#shortestRoundTrip, this.#shortestBytes] = [now - sentAt, bytes];
     if (bytes > 0) this.#firstDataAt = Math.min(this.#firstDataAt, now);
-    if (sentAt >= this.#round.beganAt) this.#round = { first: { bytes, sentAt }, beganAt: now, bytes: 0 };
+    // Under a coarse clock, each ACK of a fast path would otherwise be a round of its own.
+    if (sentAt >= this.#round.beganAt && now > this.#round.beganAt) this.#round = { first: { bytes, sentAt }, beganAt: now, bytes: 0 };
     this.#round.bytes += bytes;
   }
 
