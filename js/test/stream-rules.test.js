@@ -209,10 +209,11 @@ test("17.4.3: a limit can rise from below the bytes that the shortest round trip
   assert.deepEqual([ack(2048, 2000, 3000), ack(4, 3000, 3090), ack(4, 3000, 3090)], [8, 8, 128]);
 });
 
-test("17.4.3: a late ACK of data first lowers the limit to the bytes in flight, or to 512 KiB", () => {
+test("17.4.3: a late ACK of data that begins a round first lowers the limit to the bytes in flight, or to 512 KiB", () => {
   const { ack } = measured(100);
-  const late = (size, inFlight) => ack(size, 2000, 2201, inFlight);
-  assert.deepEqual([ack(512, 0, 100), late(0, 0), late(8, 1024), late(8, 8), late(8, 8)], [8192, 8192, 1020, 508, 504]);
+  const late = (size, sentAt, inFlight) => ack(size, sentAt, sentAt + 201, inFlight);
+  const limits = [ack(512, 0, 100), late(0, 2000, 0), late(8, 3000, 1024), late(8, 3000, 8), late(8, 4000, 8)];
+  assert.deepEqual(limits, [8192, 8192, 1020, 1016, 508]);
 });
 
 test("17.4.3: the first 512 KiB of the limit have 50 ms more than the shortest round trip", () => {

@@ -35,7 +35,7 @@ export class Flight {
    */
   segmentBytes(relayWindow) {
     const limit = Math.min(this.#limit.bytes, Math.max(relayWindow, MIN_LIMIT));
-    return Math.min(Math.floor(limit / 8), MAX_SEGMENT);
+    return Math.min(Math.floor(limit / Math.min(Math.max(Math.floor(this.#maxCount), 1), 8)), MAX_SEGMENT);
   }
 
   /**

@@ -31,15 +31,15 @@ export class FlightLimit {
    * @param {number} inFlight The unacknowledged bytes, including its own.
    */
   handleAck(segment, now, inFlight) {
-    this.#measure(segment, now);
+    const beginsRound = this.#measure(segment, now);
     const [roundTrip, shortest] = [now - segment.sentAt, this.#shortestRoundTrip];
     const [target, relaxedTarget] = [2 * shortest, shortest + Math.max(shortest, SLACK)];
     const isStarting = now - this.#firstDataAt < SLOW_START * shortest;
     if (isStarting || roundTrip <= (this.bytes < SMALL_LIMIT ? relaxedTarget : target)) {
       this.bytes = Math.max(this.bytes, Math.min(this.#carried(relaxedTarget, now), SMALL_LIMIT), Math.min(this.#carried(target, now), MAX_LIMIT));
     } else if (this.bytes > MIN_LIMIT) {
-      // A limit far above what is in flight would keep the queue for more rounds. A late grant says nothing of that.
-      const used = segment.bytes > 0 ? Math.max(inFlight, SMALL_LIMIT) : Infinity;
+      // A limit far above what is in flight would keep the queue for more rounds. At every ACK, this would stop all sending.
+      const used = beginsRound && segment.bytes > 0 ? Math.max(inFlight, SMALL_LIMIT) : Infinity;
       this.bytes = Math.max(Math.min(this.bytes, used) - segment.bytes / 2, MIN_LIMIT);
     } else {
       // So little data cannot have caused the delay, so the path has changed.
@@ -55,6 +55,7 @@ export class FlightLimit {
   }
 
   /**
+   * Returns whether the ACK begins a round.
    * @param {Sample} segment
    * @param {number} now
    */
@@ -62,8 +63,10 @@ export class FlightLimit {
     if (now - sentAt < this.#shortestRoundTrip) [this.#shortestRoundTrip, this.#shortestBytes] = [now - sentAt, bytes];
     if (bytes > 0) this.#firstDataAt = Math.min(this.#firstDataAt, now);
     // Under a coarse clock, each ACK of a fast path would otherwise be a round of its own.
-    if (sentAt >= this.#round.beganAt && now > this.#round.beganAt) this.#round = { first: { bytes, sentAt }, beganAt: now, bytes: 0 };
+    const beginsRound = sentAt >= this.#round.beganAt && now > this.#round.beganAt;
+    if (beginsRound) this.#round = { first: { bytes, sentAt }, beganAt: now, bytes: 0 };
     this.#round.bytes += bytes;
+    return beginsRound;
   }
 
   /**

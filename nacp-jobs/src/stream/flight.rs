@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use nacp_link::{SegmentLimits, Token};
 
-use super::limit::Limit;
+use super::limit::{Ack, Limit};
 use super::segment::Header;
 use super::sender::Span;
 use crate::ids::StreamOwner;
@@ -51,7 +51,9 @@ impl Flight {
             .payload_bytes
             .min(limits.bytes)
             .saturating_sub(Header::LEN as u64);
-        let len = (self.limit.bytes() / 8).min(fitting).clamp(1, MAX_SEGMENT);
+        let len = (self.limit.bytes() / limits.count.clamp(1, 8) as u64)
+            .min(fitting)
+            .clamp(1, MAX_SEGMENT);
         let fits = self.segments.len() < limits.count && self.bytes + len <= self.max_bytes(limits);
         (fits || self.segments.is_empty()).then_some(len as usize)
     }
@@ -87,9 +89,12 @@ impl Flight {
     }
 
     pub(super) fn handle_acknowledged(&mut self, now: Instant, segment: &InFlight) {
-        let bytes = segment.content.len() as u64;
-        self.limit
-            .handle_acknowledged(now, segment.sent_at, bytes, self.bytes);
+        let ack = Ack {
+            sent_at: segment.sent_at,
+            arrived_at: now,
+            bytes: segment.content.len() as u64,
+        };
+        self.limit.handle_ack(ack, self.bytes);
     }
 
     /// Starts afresh for the next connection, and returns the segments of the last.

@@ -26,18 +26,36 @@ pub(super) struct Limit {
 
 #[derive(Debug)]
 struct Path {
-    shortest_round_trip: Duration,
+    /// The ACK with the shortest round trip.
+    fastest: Sample,
     /// When the first data was acknowledged.
     first_data: Option<Instant>,
-    round: Round,
+    /// The ACK that has begun the round, and all bytes acknowledged from then on.
+    round: Ack,
+    round_bytes: u64,
 }
 
-#[derive(Debug)]
-struct Round {
-    /// When its first segment was sent, and when that was acknowledged.
-    sent_at: Instant,
-    began_at: Instant,
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    round_trip: Duration,
     bytes: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Ack {
+    pub(super) sent_at: Instant,
+    pub(super) arrived_at: Instant,
+    /// The data of its segment.
+    pub(super) bytes: u64,
+}
+
+impl Ack {
+    fn sample(self) -> Sample {
+        Sample {
+            round_trip: self.arrived_at.saturating_duration_since(self.sent_at),
+            bytes: self.bytes,
+        }
+    }
 }
 
 impl Default for Limit {
@@ -55,44 +73,23 @@ impl Limit {
     }
 
     /// `others` is the bytes of the segments that are still in flight.
-    pub(super) fn handle_acknowledged(
-        &mut self,
-        now: Instant,
-        sent_at: Instant,
-        bytes: u64,
-        others: u64,
-    ) {
-        let took = now.saturating_duration_since(sent_at);
-        let round = Round {
-            sent_at,
-            began_at: now,
-            bytes,
-        };
-        let Some(path) = &mut self.path else {
-            self.path = Some(Path {
-                shortest_round_trip: took,
-                first_data: (bytes > 0).then_some(now),
-                round,
-            });
-            return;
-        };
-        path.measure(took, round);
+    pub(super) fn handle_ack(&mut self, ack: Ack, others: u64) {
+        let path = self.path.get_or_insert_with(|| Path::new(ack));
+        let (now, begins_round) = (ack.arrived_at, path.measure(ack));
         let (target, relaxed) = path.target_delays();
         let allowed = if self.bytes < SMALL { relaxed } else { target };
-        if took <= allowed || path.is_starting(now) {
+        if ack.sample().round_trip <= allowed || path.is_starting(now) {
             let small = path.carried(now, relaxed).min(SMALL);
             self.bytes = path.carried(now, target).clamp(small.max(self.bytes), MAX);
         } else if self.bytes > MIN {
-            // An unused part would keep a long queue for more rounds. A late grant says nothing of that.
-            let used = if bytes > 0 {
-                SMALL.max(bytes + others)
-            } else {
-                MAX
-            };
-            self.bytes = self.bytes.min(used).saturating_sub(bytes / 2).max(MIN);
+            // An unused part would keep a long queue for more rounds. At every ACK, this would stop all sending.
+            if begins_round && ack.bytes > 0 {
+                self.bytes = self.bytes.min(SMALL.max(ack.bytes + others));
+            }
+            self.bytes = self.bytes.saturating_sub(ack.bytes / 2).max(MIN);
         } else {
             // So little data cannot have caused the delay: the path has changed.
-            path.shortest_round_trip = took;
+            path.fastest = ack.sample();
         }
     }
 
@@ -103,40 +100,58 @@ impl Limit {
 }
 
 impl Path {
-    /// `ack` is the round that this ACK would begin.
-    fn measure(&mut self, took: Duration, ack: Round) {
-        self.shortest_round_trip = self.shortest_round_trip.min(took);
+    fn new(first: Ack) -> Self {
+        Self {
+            fastest: first.sample(),
+            first_data: None,
+            round: first,
+            round_bytes: 0,
+        }
+    }
+
+    /// Returns whether the ACK begins a round.
+    fn measure(&mut self, ack: Ack) -> bool {
+        if ack.sample().round_trip < self.fastest.round_trip {
+            self.fastest = ack.sample();
+        }
         if ack.bytes > 0 {
-            self.first_data.get_or_insert(ack.began_at);
+            self.first_data.get_or_insert(ack.arrived_at);
         }
-        if ack.sent_at >= self.round.began_at {
-            self.round = ack;
-        } else {
-            self.round.bytes += ack.bytes;
+        // Under a coarse clock, each ACK of a fast path would otherwise be a round of its own.
+        let began_at = self.round.arrived_at;
+        let begins_round = ack.sent_at >= began_at && ack.arrived_at > began_at;
+        if begins_round {
+            (self.round, self.round_bytes) = (ack, 0);
         }
+        self.round_bytes += ack.bytes;
+        begins_round
     }
 
     /// Returns the target delay, and that for a [`SMALL`] limit.
     fn target_delays(&self) -> (Duration, Duration) {
-        let shortest = self.shortest_round_trip;
+        let shortest = self.fastest.round_trip;
         (2 * shortest, shortest + shortest.max(JITTER))
     }
 
     fn is_starting(&self, now: Instant) -> bool {
         self.first_data.is_none_or(|first| {
-            now.saturating_duration_since(first) < SLOW_START * self.shortest_round_trip
+            now.saturating_duration_since(first) < SLOW_START * self.fastest.round_trip
         })
     }
 
     /// Returns the bytes that the path carries in this time. ACKs that arrive bunched do not raise the estimate, since it counts
     /// from the sending.
     fn carried(&self, now: Instant, within: Duration) -> u64 {
-        let Round { sent_at, bytes, .. } = self.round;
-        let elapsed = now.saturating_duration_since(sent_at);
-        let busy = elapsed.saturating_sub(self.shortest_round_trip);
+        // The shortest round trip includes the time of its own bytes.
+        let bytes = self.round_bytes - self.fastest.bytes.min(self.round.bytes);
+        let elapsed = now.saturating_duration_since(self.round.sent_at);
+        let busy = elapsed.saturating_sub(self.fastest.round_trip);
+        if bytes == 0 {
+            return 0;
+        }
         let carried = (u128::from(bytes) * within.as_nanos()).checked_div(busy.as_nanos());
         let carried = carried.and_then(|it| it.try_into().ok());
-        carried.unwrap_or(u64::MAX).min(GAIN * bytes)
+        carried.unwrap_or(u64::MAX).min(GAIN * self.round_bytes)
     }
 }
 
@@ -146,85 +161,108 @@ mod tests {
 
     const KIB: u64 = 1 << 10;
 
-    /// A limit on a connection whose first ACK of data has taken 100 ms. Times are milliseconds from that ACK.
+    /// A limit, and the origin of its times, which are in milliseconds.
     struct Link(Limit, Instant);
 
     impl Link {
         #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
         fn new() -> Self {
-            let (mut limit, sent_at) = (Limit::default(), Instant::now());
-            let now = sent_at + Duration::from_millis(100);
-            limit.handle_acknowledged(now, sent_at, 8 * KIB, 0);
-            Self(limit, now)
+            Self(Limit::default(), Instant::now())
         }
 
-        /// Acknowledges a burst whose bytes have passed at an even rate, and returns the limit in KiB.
-        fn burst(&mut self, sent_at: u64, kib: u64, first: u64, last: u64) -> u64 {
+        /// Its shortest round trip is 100 ms.
+        fn measured() -> Self {
+            let mut link = Self::new();
+            link.ack(0, 100, 0, 0);
+            link
+        }
+
+        /// Returns the limit in KiB.
+        fn ack(&mut self, sent_at: u64, took: u64, kib: u64, others: u64) -> u64 {
             let at = |ms| self.1 + Duration::from_millis(ms);
+            let ack = Ack {
+                sent_at: at(sent_at),
+                arrived_at: at(sent_at + took),
+                bytes: kib * KIB,
+            };
+            self.0.handle_ack(ack, others * KIB);
+            self.0.bytes() / KIB
+        }
+
+        /// Acknowledges eight segments that were sent together, at even intervals.
+        fn burst(&mut self, sent_at: u64, kib: u64, first: u64, last: u64) -> u64 {
             for n in 0..8 {
-                let now = at(sent_at + first + (last - first) * n / 7);
-                let (bytes, others) = (kib * KIB / 8, kib * KIB / 8 * 7);
-                self.0.handle_acknowledged(now, at(sent_at), bytes, others);
+                self.ack(
+                    sent_at,
+                    first + (last - first) * n / 7,
+                    kib / 8,
+                    kib / 8 * (7 - n),
+                );
             }
             self.0.bytes() / KIB
         }
     }
 
     #[test]
-    fn the_first_ack_raises_nothing() {
-        assert_eq!(Link::new().0.bytes(), FIRST);
+    fn the_bytes_of_the_shortest_round_trip_do_not_count_towards_the_rate() {
+        let mut link = Link::new();
+        assert_eq!(
+            [100, 110, 120].map(|took| link.ack(0, took, 8, 0)),
+            [64, 160, 160]
+        );
     }
 
     #[test]
     fn an_empty_path_raises_the_limit_sixteenfold_in_each_round() {
-        let mut link = Link::new();
+        let mut link = Link::measured();
         let limits =
-            [(0, 64), (100, 1024), (200, 8192)].map(|(at, kib)| link.burst(at, kib, 100, 100));
+            [(100, 64), (200, 1024), (300, 8192)].map(|(at, kib)| link.burst(at, kib, 100, 100));
         assert_eq!(limits, [1024, 16_384, 16_384]);
     }
 
     #[test]
     fn a_bottleneck_sets_the_limit_to_two_round_trips_of_its_rate() {
         // 64 KiB in 40 ms.
-        assert_eq!(Link::new().burst(0, 64, 105, 140), 320);
+        assert_eq!(Link::measured().burst(100, 64, 105, 140), 320);
     }
 
     #[test]
     fn acks_that_arrive_together_do_not_hide_the_bottleneck() {
-        assert_eq!(Link::new().burst(0, 64, 140, 140), 320);
+        assert_eq!(Link::measured().burst(100, 64, 140, 140), 320);
     }
 
     #[test]
     fn late_acks_halve_the_limit_only_after_the_slow_start() {
-        let mut link = Link::new();
+        let mut link = Link::measured();
         assert_eq!(
-            [0, 699, 1000].map(|at| link.burst(at, 64, 300, 300)),
+            [100, 1099, 1400].map(|at| link.burst(at, 64, 300, 300)),
             [64, 64, 32]
         );
     }
 
     #[test]
-    fn late_data_first_removes_the_unused_part_of_the_limit() {
-        let mut link = Link::new();
-        link.burst(0, 1024, 100, 100);
-        let limits = [(1000, 0), (2000, 2048)].map(|(at, kib)| link.burst(at, kib, 300, 300));
+    fn late_data_removes_the_unused_part_of_the_limit_once_in_a_round() {
+        let mut link = Link::measured();
+        link.burst(100, 1024, 100, 100);
+        let limits = [(2000, 0), (3000, 2048)].map(|(at, kib)| link.burst(at, kib, 300, 300));
         assert_eq!(limits, [16_384, 1024]);
     }
 
     #[test]
     fn the_smallest_limit_adopts_a_longer_path() {
-        let mut link = Link::new();
-        let limits = [(1000, 64), (2000, 32), (3000, 16), (4000, 8), (5000, 8)];
+        let mut link = Link::measured();
+        link.ack(100, 100, 1, 0);
+        let limits = [(2000, 64), (3000, 32), (4000, 16), (5000, 8)];
         assert_eq!(
             limits.map(|(at, kib)| link.burst(at, kib, 500, 500)),
-            [32, 16, 8, 128, 128]
+            [32, 16, 8, 128]
         );
     }
 
     #[test]
     fn a_disconnect_halves_the_limit_and_forgets_the_path() {
-        let mut link = Link::new();
-        link.burst(0, 64, 100, 100);
+        let mut link = Link::measured();
+        link.burst(100, 64, 100, 100);
         let limits = [(); 5].map(|()| {
             link.0.handle_offline();
             link.0.bytes() / KIB
