@@ -396,6 +396,17 @@ test("9.2.13: only the requests that may be sent again are described", async (t)
   assert.deepEqual(await currentRequests(wire), { since: 2001, open: [ids[1], ids[3]], until: 2004 });
 });
 
+test("9.2.13: a successor is not told of a request that will fail with the session", async (t) => {
+  const { wire, reach } = await setUp(t);
+  const link = await reach();
+  watch(link.stream("rows")[Symbol.asyncIterator]().next());
+  watch(link.request("work"));
+  await settled();
+  const [once, repeatable] = ["NApp.stream", "work"].map((name) => requestsTo(wire, name)[0].id);
+  assert.deepEqual((await currentRequests(wire)).open, [once, repeatable]);
+  assert.deepEqual((await currentRequests(wire, native("2"))).open, [repeatable]);
+});
+
 for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 26], [800, 0]]) {
   test(`9.2.13: a response of up to ${maxMessageBytes} bytes lists ${count} requests`, async (t) => {
     let now = 0;

@@ -162,13 +162,21 @@ export class Calls {
   }
 
   /**
+   * Whether a request may have run already, and so must not reach another session.
+   * @param {string} id
+   */
+  isSpent(id) {
+    return this.#byId.get(id)?.job?.isAtMostOnce === true && this.#sender.outbox.wasSent(id);
+  }
+
+  /**
    * Ends the calls that the peer's previous session has received, or may have run. The others are replayed.
    * @param {boolean} isSameInstance Whether the peer's process has survived.
    */
   handleSessionLoss(isSameInstance) {
     this.#notices.discard();
     for (const [id, call] of [...this.#byId]) {
-      if (call.job?.isAtMostOnce && this.#sender.outbox.wasSent(id)) this.#sender.outbox.take(id, "session-lost");
+      if (this.isSpent(id)) this.#sender.outbox.take(id, "session-lost");
       else if (call.isAcked || (isSameInstance && this.#sender.outbox.wasSent(id))) call.lose("session-lost");
       else if (this.#sender.outbox.wasSent(id)) call.giveBack = undefined;
     }

@@ -311,8 +311,10 @@ export class Link extends Queries {
     return isDisplaced;
   }
 
-  describeRequests(payload, maxBytes) {
-    return describeRequests(payload, this.#sender.outbox.requests, this.#napp.clock.now(), maxBytes);
+  /** Another session is not told of the requests that will fail with this one, so that their late copies do not start. */
+  describeRequests(payload, maxBytes, peer) {
+    const requests = this.#sender.outbox.requests.filter(({ id }) => this.knows(peer) || !this.#calls.isSpent(id));
+    return describeRequests(payload, requests, this.#napp.clock.now(), maxBytes);
   }
 
   readCurrentRequests(payload) {

@@ -285,7 +285,7 @@ export class Router {
     const hasCrossed = introduction.isUnanswered && introduction.uplink !== uplink;
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
-    const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes);
+    const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes, peer);
     const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
     if (link.knows(peer)) {
       introduction.finish();
