@@ -97,6 +97,9 @@ pub(super) fn check_job(job: &Record) {
     }
     match &job.seen.outcome {
         Some(Outcome::Unanswered(Undelivered::Timeout)) if job.plan.timeout.is_some() => {}
+        // A dispatcher has tried the same worker again (15.5.10).
+        Some(Outcome::TimedOutAfterRefusal(_)) if job.plan.timeout.is_some() && seen.is_refused => {
+        }
         Some(Outcome::Unanswered(Undelivered::SessionLost)) if job.seen.has_new_session => {}
         Some(Outcome::Response { payload, .. }) if seen.has_refused_part => {
             check_refused_part(job, payload)
