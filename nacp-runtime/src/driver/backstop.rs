@@ -37,7 +37,6 @@ impl Backstop {
     }
 
     /// Yields while the runtime needs that. `until` keeps what was due at an item's first poll, so that later dues cannot starve it.
-    #[inline]
     pub(super) fn poll_turn(&self, cx: &Context<'_>, until: &mut Option<usize>) -> Poll<()> {
         let until = *until.get_or_insert_with(|| self.due_yields.load(Relaxed));
         if !(1..=YIELDS).contains(&until.wrapping_sub(self.yields.load(Relaxed))) {

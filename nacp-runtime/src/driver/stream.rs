@@ -27,7 +27,9 @@ const ITEMS_PER_UNIT: u8 = 8;
 #[derive(Debug)]
 pub struct StreamWriter {
     end: End,
-    is_writable: bool,
+    /// Whether the next item can be written without a poll of the endpoint, and also without one of the backstop.
+    has_room: bool,
+    is_ready: bool,
     /// For the next item. See [`Backstop::poll_turn`](super::Backstop::poll_turn).
     yields_until: Option<usize>,
     must_close: bool,
@@ -97,7 +99,8 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
     };
     let writer = StreamWriter {
         end: end.clone(),
-        is_writable: false,
+        has_room: false,
+        is_ready: false,
         yields_until: None,
         must_close: false,
         is_closed: false,
@@ -158,17 +161,22 @@ impl StreamWriter {
     /// Polls for room for one item.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        ready!(
-            self.end
-                .driver
-                .backstop
-                .poll_turn(cx, &mut self.yields_until)
-        );
-        if self.is_writable {
+        if self.is_ready {
             return self.end.poll_turn(cx).map(Ok);
         }
-        ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
-        self.is_writable = true;
+        self.poll_unready(cx)
+    }
+
+    #[inline(never)]
+    fn poll_unready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
+        let backstop = &self.end.driver.backstop;
+        ready!(backstop.poll_turn(cx, &mut self.yields_until));
+        if self.has_room {
+            ready!(self.end.poll_turn(cx));
+        } else {
+            ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
+        }
+        (self.is_ready, self.yields_until) = (true, None);
         Poll::Ready(Ok(()))
     }
 
@@ -197,14 +205,16 @@ impl StreamWriter {
     ) -> Result<(), StreamFailure> {
         let driver = &self.end.driver;
         let mut state = driver.lock();
-        (self.is_writable, self.yields_until) = (false, None);
+        (self.has_room, self.is_ready) = (false, false);
         let written = write(&mut state.endpoint, self.end.owner)?;
-        self.is_writable = written.is_writable;
+        (self.has_room, self.is_ready) = (written.is_writable, written.is_writable);
         if written.fills_segment {
             driver
                 .scheduler
                 .hand_off(|| driver.unlock(state, now(), Flush::Now));
         } else if !state.flusher.has_unsent() {
+            // If this item has to be sent by the backstop, the next must yield.
+            self.is_ready = false;
             driver.unlock(state, now(), Flush::Later);
         }
         Ok(())
