@@ -72,6 +72,7 @@ modules! {
     "src/streams/inflow.js",
     "src/streams/iterators.js",
     "src/streams/ledger.js",
+    "src/streams/limit.js",
     "src/streams/multiplexer.js",
     "src/streams/outflow.js",
     "src/streams/pages.js",
