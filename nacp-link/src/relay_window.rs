@@ -2,6 +2,8 @@
 //!
 //! A gateway drops what it cannot buffer, and only an ACK timeout repairs that. So one with small limits announces them.
 
+use std::num::NonZeroU32;
+
 use bytes::Bytes;
 use nacp_proto::Payload;
 use serde::{Deserialize, Serialize};
@@ -10,7 +12,7 @@ use crate::Config;
 use crate::legacy_wire::extend;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RelayWindow(u32);
+pub(crate) struct RelayWindow(NonZeroU32);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -20,15 +22,16 @@ struct Keys {
 
 impl RelayWindow {
     /// That of a gateway which announces none.
-    pub(crate) const DEFAULT: Self = Self(4 << 20);
+    pub(crate) const DEFAULT: Self = Self(NonZeroU32::new(4 << 20).unwrap());
 
     fn new(bytes: u64) -> Self {
         // Segments must fit it, and smaller ones would be mostly headers.
-        Self(bytes.clamp(1 << 10, Self::DEFAULT.bytes()) as u32)
+        let bytes = bytes.clamp(1 << 10, Self::DEFAULT.bytes());
+        NonZeroU32::new(bytes as u32).map_or(Self::DEFAULT, Self)
     }
 
     pub(crate) const fn bytes(self) -> u64 {
-        self.0 as u64
+        self.0.get() as u64
     }
 
     /// Adds this node's window to a register or its response. Returns `None` if there is nothing to announce.

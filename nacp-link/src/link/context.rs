@@ -6,10 +6,9 @@ use nacp_proto::{AppId, MessageId};
 
 use super::memory::Memory;
 use super::session::Session;
-use super::state::State;
+use super::state::{RelayLimits, State};
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::out::Out;
-use crate::relay_window::RelayWindow;
 use crate::wire_level::WireLevel;
 use crate::{Config, Undelivered, Wish};
 
@@ -41,16 +40,21 @@ impl Context {
     /// Returns the largest message that both the app and its route accept.
     #[inline]
     pub(super) fn max_message_bytes(&self) -> u64 {
-        let (native, route) = (self.session.native(), self.state.route());
+        let (native, limits) = (self.session.native(), self.relay_limits());
         let own = native.map_or(u64::MAX, |native| native.max_message_bytes);
-        route.map_or(own, |route| own.min(route.max_message_bytes))
+        limits.map_or(own, |limits| own.min(limits.max_message_bytes.into()))
     }
 
     /// Returns the bytes that the present route lets the link leave unacknowledged, unless they are one message.
     #[inline]
     pub(super) fn route_window(&self) -> u64 {
-        let window = self.state.route().and_then(|route| route.relay_window);
-        window.map_or(u64::MAX, RelayWindow::bytes)
+        self.relay_limits()
+            .map_or(u64::MAX, |limits| limits.window.bytes())
+    }
+
+    #[inline]
+    fn relay_limits(&self) -> Option<RelayLimits> {
+        self.state.route()?.limits
     }
 
     /// Returns whether the present route carries compact messages.

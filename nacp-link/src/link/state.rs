@@ -44,9 +44,15 @@ pub(crate) struct Route {
     pub(crate) peer: PeerId,
     /// The gateway that owns the connection; `None` if the app does.
     pub(crate) gateway: Option<LinkKey>,
-    pub(crate) max_message_bytes: u64,
     /// `None` without a gateway.
-    pub(crate) relay_window: Option<RelayWindow>,
+    pub(crate) limits: Option<RelayLimits>,
+}
+
+/// What a gateway can carry. It is small, since every link has room for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RelayLimits {
+    pub(crate) max_message_bytes: u32,
+    pub(crate) window: RelayWindow,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -171,8 +177,7 @@ Dropped     -                 -                 -                 -";
         let route = Route {
             peer: PeerId::default(),
             gateway: None,
-            max_message_bytes: 0,
-            relay_window: None,
+            limits: None,
         };
         let triggers = [
             Trigger::Bind { route },

@@ -75,8 +75,7 @@ impl Node {
         let route = Route {
             peer,
             gateway: None,
-            max_message_bytes: u64::MAX,
-            relay_window: None,
+            limits: None,
         };
         link.come_online(route, resumed, first, &mut self.out);
         let app = link.app().clone();

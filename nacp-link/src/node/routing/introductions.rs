@@ -5,7 +5,7 @@ use std::hint::cold_path;
 use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
-use crate::link::CurrentRequests;
+use crate::link::{CurrentRequests, RelayLimits};
 
 /// The ability by which apps behind a gateway introduce themselves.
 pub(crate) const INTRODUCE: &str = "NApp.introduce";
@@ -245,8 +245,11 @@ impl Node {
             Some(Route {
                 peer,
                 gateway: Some(gateway),
-                max_message_bytes: by.max_message_bytes(),
-                relay_window: Some(self.peers.get(peer)?.relay_window()),
+                limits: Some(RelayLimits {
+                    // Framing allows no larger message.
+                    max_message_bytes: by.max_message_bytes().try_into().unwrap_or(u32::MAX),
+                    window: self.peers.get(peer)?.relay_window(),
+                }),
             })
         });
         let interval = self.config.heartbeat_interval;
