@@ -7,6 +7,18 @@ pub fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+/// Returns whether a test has paused tokio's time.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "compares the real clock with tokio's"
+)]
+pub(crate) fn is_paused() -> bool {
+    let (before, real) = (now(), Instant::now());
+    // The real clock may be as coarse as a microsecond.
+    let has_advanced = (0..100).any(|_| Instant::now() > real);
+    has_advanced && now() == before
+}
+
 /// Unlike tokio's timer, this needs a runtime only once it is polled. Without a deadline it never completes.
 pub(crate) async fn sleep_until(deadline: Option<Instant>) {
     match deadline {

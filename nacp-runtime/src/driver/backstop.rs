@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use tokio::runtime::Handle;
 
 use super::{Driver, Flush};
-use crate::clock::now;
+use crate::clock::{is_paused, now};
 use crate::executor::queue::FIRST_POLL;
 use crate::executor::ticker::{Linger, Ticked};
 
@@ -61,8 +61,11 @@ impl Backstop {
 impl Driver {
     /// Notes that the flush task has been woken.
     pub(super) fn expect_flush(self: &Arc<Self>) {
-        self.backstop.flush_task.store(WOKEN, Relaxed);
-        self.backstop.linger.renew(self);
+        // No time passes in a poll under a paused clock, and such a test must not depend on another thread.
+        if self.backstop.linger.is_active() || !is_paused() {
+            self.backstop.flush_task.store(WOKEN, Relaxed);
+            self.backstop.linger.renew(self);
+        }
     }
 
     #[cold]
@@ -72,7 +75,6 @@ impl Driver {
         let Some(state) = self.state.try_lock() else {
             return backstop.linger.renew(self);
         };
-        // This is the runtime's clock, so tests that pause it stay deterministic.
         let now = now();
         if state.flusher.is_overdue(now) {
             backstop.flush_task.store(IDLE, Relaxed);

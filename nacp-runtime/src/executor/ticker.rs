@@ -29,6 +29,10 @@ impl Linger {
         }
     }
 
+    pub(crate) fn is_active(&self) -> bool {
+        self.0.load(Relaxed) > 0
+    }
+
     /// Counts an idle tick. Returns whether another is needed.
     pub(crate) fn count_down(&self) -> bool {
         self.0.fetch_sub(1, Relaxed) > 1
