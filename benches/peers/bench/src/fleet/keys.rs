@@ -6,7 +6,10 @@ use std::{
 };
 
 use anyhow::Result;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair,
+    PKCS_ECDSA_P256_SHA256,
+};
 use tempfile::TempDir;
 
 use crate::peers::nacp::SERVER;
@@ -34,14 +37,19 @@ impl Keys {
         authority
             .distinguished_name
             .push(DnType::CommonName, "peers");
-        let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
+        let authority = CertifiedIssuer::self_signed(authority, p256()?)?;
         let mut server = CertificateParams::new([SERVER, "127.0.0.1"].map(String::from))?;
         server.distinguished_name.push(DnType::CommonName, SERVER);
-        let (key, folder) = (KeyPair::generate()?, tempfile::tempdir()?);
+        let (key, folder) = (p256()?, tempfile::tempdir()?);
         let files = Keys::in_folder(folder.path());
         fs::write(files.authority, authority.pem())?;
         fs::write(files.certificate, server.signed_by(&key, &authority)?.pem())?;
         fs::write(files.key, key.serialize_pem())?;
         Ok(folder)
     }
+}
+
+/// rcgen's default is P-384, for which OpenSSL has no fast code. That would handicap mosquitto.
+fn p256() -> Result<KeyPair> {
+    Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }
