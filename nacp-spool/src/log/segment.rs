@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::record::Record;
 
-/// Zeros are written ahead of the records, by at most so many bytes. A sync then writes no metadata, which halves its time and wear.
+/// Zeros are written ahead of the records, by at most so many bytes. A sync then writes no metadata, so it is faster and wears less.
 const MAX_AHEAD: u32 = 256 << 10;
 
 /// With a sync interval, a sync is also made once this much has been written.
