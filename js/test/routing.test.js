@@ -141,6 +141,17 @@ for (const [relayWindow, count] of [[2_500_000, 2], [0, 1], [2n ** 64n - 1n, 4],
   });
 }
 
+test("9.2.10: a relay window below 1 KiB counts as that", async (t) => {
+  const counts = [];
+  for (const relayWindow of [0, 1023, 1024, 2048]) {
+    const { wire, reach } = await setUp(t, {}, ["gateway"], { relayWindow });
+    const link = await reach();
+    range(8).forEach(() => watch(link.request("work", new Uint8Array(300))));
+    counts.push(requestsTo(wire, "work").length);
+  }
+  assert.deepEqual(counts, [2, 2, 2, 4]);
+});
+
 test("9.2.10: segments stay within the relay window, and do not pile up behind it", async (t) => {
   const { app, wire, reach } = await setUp(t, {}, ["gateway"], { relayWindow: 16_384 });
   app.stream("bulk", () => [new Uint8Array(60_000)].values());

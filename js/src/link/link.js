@@ -39,6 +39,7 @@ const MIN_TRANSFER = 4;
 const UNREGISTER_INTERVAL = 1000;
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. It may announce fewer. */
 const RELAY_WINDOW = 4 << 20;
+const MIN_RELAY_WINDOW = 1 << 10;
 
 export class Link extends Queries {
   #napp;
@@ -173,7 +174,7 @@ export class Link extends Queries {
 
   /** The bytes that each link behind this gateway may leave unacknowledged. */
   get relayWindow() {
-    return Math.min(this.#theirs.relayWindow ?? Infinity, RELAY_WINDOW);
+    return Math.min(Math.max(this.#theirs.relayWindow ?? Infinity, MIN_RELAY_WINDOW), RELAY_WINDOW);
   }
 
   /** Why the latest attempt to get the app online failed, while it is being sought. */
