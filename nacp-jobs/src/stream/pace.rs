@@ -21,7 +21,7 @@ pub(super) struct Pace {
     pause: Option<Instant>,
     /// During a transfer, whose segment was the last.
     last: Option<StreamOwner>,
-    /// It is not moved for each segment, so it may be early.
+    /// Set to the pause during a transfer.
     alarm: Alarm,
 }
 
@@ -36,16 +36,16 @@ impl Pace {
         };
         self.pause = Some(io.after(TRANSFER_PAUSE));
         self.last = (self.count >= TRANSFER).then_some(owner);
-        if self.last.is_some() && !self.alarm.is_set() {
-            self.set_alarm(io, app, self.pause);
+        let due = self.last.and(self.pause);
+        if due != self.alarm.deadline() {
+            self.set_alarm(io, app, due);
         }
     }
 
-    /// Returns the owner of the last segment if a transfer has paused.
+    /// Returns the owner of the last segment of the transfer that has paused.
     pub(super) fn handle_due(&mut self, io: &mut Io, app: &AppId) -> Option<StreamOwner> {
-        let later = self.pause.filter(|pause| *pause > io.now);
-        self.set_alarm(io, app, later);
-        self.last.take_if(|_| later.is_none())
+        self.set_alarm(io, app, None);
+        self.last.take()
     }
 
     pub(super) fn handle_offline(&mut self, io: &mut Io, app: &AppId) {

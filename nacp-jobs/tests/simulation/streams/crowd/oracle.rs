@@ -117,9 +117,8 @@ pub(super) fn check_idle(server: &mut Server, peers: &[Peer], now: Instant) {
     (server.reader_wakeups, server.timer_wakeups) = (0, 0);
     server.advance(now + Duration::from_secs(1));
     let (readers, timers) = (server.reader_wakeups, server.timer_wakeups);
-    // The alarm for a link's pause may ring once early, and then at the pause itself (17.4.6).
     assert!(
-        readers == 0 && timers <= polls + 2 * peers.len() as u64,
+        readers == 0 && timers <= polls + peers.len() as u64,
         "17.7 silent peers keep the server awake: {readers} readers and {timers} timers"
     );
 }
