@@ -140,7 +140,7 @@ options! {
     /// is less. Default 1 GiB.
     max_message_bytes: u64 = 1 << 30;
     /// The maximum bytes that a gateway buffers per sender and destination. Notifies may use half.
-    /// Apps are told to keep their other messages within the rest. Default 64 MiB.
+    /// The gateway announces the rest as the window for other messages. Default 64 MiB.
     relay_max_bytes: u64 = 64 << 20;
     /// Bytes of memory in the machine or container, which set the default of [`memory_max`](Self::memory_max). Default
     /// `None`: unknown.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nacp_proto::{Instance, Payload, Text};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The token that a 0.1 acceptor issues for each connection. It discards the link unless the next register presents it.
@@ -53,19 +54,21 @@ impl LegacySession {
 /// Whether an encoded register comes from release 0.1.
 pub(crate) fn is_legacy_register(message: Bytes) -> bool {
     #[derive(Deserialize)]
-    struct Register {
-        payload: Keys,
-    }
-    #[derive(Deserialize)]
     struct Keys {
         instance: Option<Text>,
         link: Option<Text>,
     }
-    let register = Payload::from_cbor(message)
-        .ok()
-        .and_then(|message| message.decode().ok());
-    register
-        .is_some_and(|Register { payload }| payload.instance.is_some() && payload.link.is_none())
+    register_keys(message).is_some_and(|keys: Keys| keys.instance.is_some() && keys.link.is_none())
+}
+
+/// Reads keys of an encoded register's payload that `nacp-proto` does not keep.
+pub(crate) fn register_keys<K: DeserializeOwned>(message: Bytes) -> Option<K> {
+    #[derive(Deserialize)]
+    struct Register<K> {
+        payload: K,
+    }
+    let register: Register<K> = Payload::from_cbor(message).ok()?.decode().ok()?;
+    Some(register.payload)
 }
 
 /// Concatenates two CBOR maps of fewer than 24 entries in total. Decoding them instead could alter a credential.

@@ -9,7 +9,7 @@ use nacp_proto::Payload;
 use serde::{Deserialize, Serialize};
 
 use crate::Config;
-use crate::legacy_wire::extend;
+use crate::legacy_wire::{extend, register_keys};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RelayWindow(NonZeroU32);
@@ -44,23 +44,15 @@ impl RelayWindow {
     }
 
     pub(crate) fn of_response(payload: &Payload) -> Self {
-        let keys = payload.decode();
-        keys.map_or(Self::DEFAULT, |Keys { relay_window }| {
-            Self::new(relay_window)
-        })
+        Self::of(payload.decode().ok())
     }
 
     /// Reads an encoded register.
     pub(crate) fn of_register(message: Bytes) -> Self {
-        #[derive(Deserialize)]
-        struct Register {
-            payload: Keys,
-        }
-        let register = Payload::from_cbor(message)
-            .ok()
-            .and_then(|it| it.decode().ok());
-        register.map_or(Self::DEFAULT, |Register { payload }| {
-            Self::new(payload.relay_window)
-        })
+        Self::of(register_keys(message))
+    }
+
+    fn of(keys: Option<Keys>) -> Self {
+        keys.map_or(Self::DEFAULT, |keys| Self::new(keys.relay_window))
     }
 }

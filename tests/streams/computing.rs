@@ -14,7 +14,7 @@ use crate::support::Done;
 /// More than the 8 segments that the server may leave unacknowledged, so it must also read.
 const TOKENS: u32 = 30;
 
-/// Tells each handler that the client has its last token.
+/// Signals to each handler that the client has its last token.
 type Receipts = Arc<[Mutex<mpsc::Receiver<()>>]>;
 
 /// Never waits asynchronously: in place of a computation, it blocks its thread until the token has arrived.

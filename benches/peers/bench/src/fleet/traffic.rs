@@ -37,11 +37,7 @@ pub async fn calls<S: System>(site: &Site, scale: f64) -> Result<Metrics> {
     }
     sleep(PAUSE).await;
     let names = ["series_bytes", "series_tls_bytes", "series_packets"];
-    metrics.extend(
-        names
-            .into_iter()
-            .zip(each(before, socket.traffic()?, count as f64)),
-    );
+    metrics.extend(each(names, before, socket.traffic()?, count as f64));
 
     let (count, before) = (scaled(4, scale), socket.traffic()?);
     for _ in 0..count {
@@ -49,11 +45,7 @@ pub async fn calls<S: System>(site: &Site, scale: f64) -> Result<Metrics> {
         sleep(PAUSE).await;
     }
     let names = ["single_bytes", "single_tls_bytes", "single_packets"];
-    metrics.extend(
-        names
-            .into_iter()
-            .zip(each(before, socket.traffic()?, count as f64)),
-    );
+    metrics.extend(each(names, before, socket.traffic()?, count as f64));
     Ok(metrics)
 }
 
@@ -73,16 +65,17 @@ pub async fn idle<S: System>(site: &Site, scale: f64) -> Result<Metrics> {
         since > 0 && presence.online_since() == since,
         "the client did not stay online"
     );
-    let hourly = each(before, socket.traffic()?, idle.as_secs_f64() / 3600.0);
-    Ok(["bytes", "tls_bytes", "packets"]
-        .into_iter()
-        .zip(hourly)
-        .collect())
+    let (names, hours) = (
+        ["bytes", "tls_bytes", "packets"],
+        idle.as_secs_f64() / 3600.0,
+    );
+    Ok(each(names, before, socket.traffic()?, hours))
 }
 
 /// Returns the bytes with headers, those without, and the packets, for one of `count`.
-fn each(before: Traffic, after: Traffic, count: f64) -> [f64; 3] {
+fn each(names: [&'static str; 3], before: Traffic, after: Traffic, count: f64) -> Metrics {
     let bytes = (after.bytes - before.bytes) as f64 / count;
     let packets = (after.segments - before.segments) as f64 / count;
-    [bytes + packets * HEADERS, bytes, packets]
+    let values = [bytes + packets * HEADERS, bytes, packets];
+    names.into_iter().zip(values).collect()
 }
