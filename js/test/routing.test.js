@@ -383,6 +383,34 @@ test("9.2.3: a predecessor's response to an earlier introduction is ignored", as
   assert.equal((await reaching).peer.instance, "2");
 });
 
+const [PREDECESSOR, SUCCESSOR] = [native("1"), native("2", { instance: "2" })];
+
+for (const [order, peers] of Object.entries({ lost: [SUCCESSOR], early: [PREDECESSOR, SUCCESSOR], late: [SUCCESSOR, PREDECESSOR] })) {
+  test(`9.2.4: a late response does not bind once a successor has introduced itself, if the predecessor's introduction is ${order}`, async (t) => {
+    const { app, wire } = await setUp(t);
+    const reaching = app.reach("peer");
+    for (const peer of peers) request(wire, "NApp.introduce", peer);
+    wire.answer(introductions(wire)[0], PREDECESSOR);
+    assert.deepEqual([app.links.get("peer").state, introductions(wire).length], ["dropped", 2]);
+    wire.answer(introductions(wire)[1], SUCCESSOR);
+    assert.equal((await reaching).peer.instance, "2");
+  });
+}
+
+test("9.2.4: a late introduction does not resume once a successor has introduced itself", async (t) => {
+  const { wire, reach } = await setUp(t);
+  const link = await reach(PREDECESSOR);
+  const stateAfter = (peer) => (request(wire, "NApp.introduce", peer), link.state);
+  assert.deepEqual([SUCCESSOR, PREDECESSOR, PREDECESSOR].map(stateAfter), ["offline", "offline", "offline"]);
+  // The late copies contradict the first response.
+  for (const state of ["offline", "online"]) {
+    wire.answer(introductions(wire).at(-1), SUCCESSOR);
+    assert.equal(link.state, state);
+  }
+  const sent = introductions(wire).length;
+  assert.deepEqual([stateAfter(SUCCESSOR), link.peer.instance, introductions(wire).length], ["online", "2", sent]);
+});
+
 async function currentRequests(wire, info = native("1")) {
   const { since, open, until } = (await responseTo(wire, request(wire, "NApp.introduce", info))).payload;
   return { since, open, until };
@@ -407,7 +435,7 @@ test("9.2.13: only the requests that may be sent again are described", async (t)
   assert.deepEqual(await currentRequests(wire), { since: 2001, open: [ids[1], ids[3]], until: 2004 });
 });
 
-test("9.2.13: a successor is not told of a request that will fail with the session", async (t) => {
+test("9.2.13: the list for a successor omits a request that will fail with the session", async (t) => {
   const { wire, reach } = await setUp(t);
   const link = await reach();
   watch(link.stream("rows")[Symbol.asyncIterator]().next());

@@ -6,6 +6,11 @@ import { backgroundTimer } from "../base/timer.js";
 
 /** @typedef {import("./relay.js").Uplink} Uplink */
 /** @typedef {{ type: string, id: string, from: string, t?: unknown, meta?: any, payload?: any, size: number }} Message */
+/**
+ * @typedef {object} Sent
+ * @property {string} id
+ * @property {unknown} [claimed] The link with which the app has introduced itself since. A response with another may be a predecessor's.
+ */
 
 /** Milliseconds between introductions. The last value repeats. */
 const DELAYS = [1000, 2000, 4000, 10_000];
@@ -15,7 +20,7 @@ const EAGER_DELAYS = [100, 200, 400, 800, 1600, 3200, 4000];
 const MAX_SENT = 16;
 
 export class Introduction {
-  /** @type {string[]} The latest introductions, all sent through `uplink`. Only their responses count. */
+  /** @type {Sent[]} The latest introductions, all sent through `uplink`. Only their responses count. */
   #sent = [];
   #retries = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -28,6 +33,8 @@ export class Introduction {
   /** @type {Uplink | undefined} The gateway of the latest introduction. */
   uplink;
   isUnanswered = false;
+  /** Whether the app has introduced itself with an unknown link since it was last online. */
+  isInDoubt = false;
   /** @type {Uplink | undefined} The gateway through which this app has answered the app's own introduction, until the link is online. */
   halfOpenBy;
   /** @type {WeakSet<Uplink>} Gateways that do not know the app. */
@@ -41,7 +48,7 @@ export class Introduction {
   /** Ignores the responses to all earlier introductions, and resets the backoff. */
   restart() {
     clearTimeout(this.#timer);
-    this.#sent = [];
+    this.forget();
     this.#retries = 0;
     this.isUnanswered = false;
     this.noRoute = new WeakSet();
@@ -53,7 +60,7 @@ export class Introduction {
    * @param {Uplink} uplink
    */
   sent(id, uplink) {
-    this.#sent = uplink === this.uplink ? [...this.#sent, id].slice(-MAX_SENT) : [id];
+    this.#sent = uplink === this.uplink ? [...this.#sent, { id }].slice(-MAX_SENT) : [{ id }];
     this.uplink = uplink;
     this.isUnanswered = true;
   }
@@ -77,15 +84,29 @@ export class Introduction {
   }
 
   /**
-   * Returns whether a response answers a current introduction. Each is answered only once.
+   * Returns the current introduction that a response answers, if any. Each is answered only once.
    * @param {string} parentId
    */
   takeResponse(parentId) {
-    const at = this.#sent.indexOf(parentId);
-    if (at < 0) return false;
-    this.#sent.splice(0, at + 1);
+    const at = this.#sent.findIndex(({ id }) => id === parentId);
+    if (at < 0) return undefined;
     this.isUnanswered = false;
-    return true;
+    return this.#sent.splice(0, at + 1).pop();
+  }
+
+  /**
+   * Records an introduction that cannot take the link online. Forgets those of this app that two links could now answer.
+   * @param {unknown} link
+   */
+  doubt(link) {
+    this.isInDoubt = true;
+    this.#sent = this.#sent.filter((sent) => (sent.claimed ??= link) === link);
+    this.isUnanswered &&= this.#sent.length > 0;
+  }
+
+  /** Ignores the responses to all earlier introductions. */
+  forget() {
+    this.#sent = [];
   }
 
   /**
@@ -114,8 +135,10 @@ export class Introduction {
     return true;
   }
 
-  /** Stops retrying, and returns the buffered messages. */
+  /** Stops retrying and doubting, and returns the buffered messages. */
   finish() {
+    this.isInDoubt = false;
+    for (const sent of this.#sent) sent.claimed = undefined;
     this.failures = this.halfOpenBy = undefined;
     clearTimeout(this.#timer);
     return this.#takeEarly();

@@ -201,7 +201,8 @@ export class Router {
     if (type === "ack" && meta?.parentId === RECEIPT && link?.channel?.gateway !== gateway) return;
     if (type === "register" || link?.isDirect) return this.#warn("source-mismatch", from);
     if (link && type === "response") {
-      if (this.#introductions.get(link)?.takeResponse(meta?.parentId)) return this.#handleResponse(uplink, link, message);
+      const answered = this.#introductions.get(link)?.takeResponse(meta?.parentId);
+      if (answered) return this.#handleResponse(uplink, link, message, answered.claimed);
       // The gateway responds in the name of an absent app. The message is replayed when the app returns.
       if (meta?.whyNotOk === "no-route" && !link.acceptsNoRoute(meta.parentId)) return;
     }
@@ -271,7 +272,7 @@ export class Router {
   }
 
   /**
-   * An introduction may be stale, so it takes the link online only if it continues the known session.
+   * An introduction may be stale, so it takes the link online only if it continues the known session, and no other has put that in doubt.
    * @param {Uplink} uplink
    * @param {Pick<Message, "id" | "from" | "t">} message
    * @param {Record<string, unknown>} peer
@@ -287,10 +288,11 @@ export class Router {
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes, peer);
     const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
-    if (link.knows(peer)) {
+    if (link.knows(peer) && !introduction.isInDoubt) {
       introduction.finish();
       return link.reroute(new Relay(uplink), respond);
     }
+    introduction.doubt(peer.link);
     if (link.state === "online") {
       link.lose("reintroduced");
       if (introduction.uplink !== uplink) introduction.restart();
@@ -305,12 +307,17 @@ export class Router {
    * @param {Uplink} uplink
    * @param {Link} link
    * @param {Message} message
+   * @param {unknown} claimed The link with which the app has introduced itself meanwhile, if it has.
    */
-  #handleResponse(uplink, link, { id, meta, payload, size }) {
+  #handleResponse(uplink, link, { id, meta, payload, size }, claimed) {
     if (meta.whyNotOk !== "no-route") this.#acknowledge(uplink, link.app, id);
     if (meta.isOk !== true) return this.#handleRefusal(uplink, link, typeof meta.whyNotOk === "string" ? meta.whyNotOk : "refused");
     const { peer, refusal = "malformed" } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
     if (!peer) return this.#handleRefusal(uplink, link, refusal);
+    if (claimed !== undefined && claimed !== peer.link) {
+      this.#introductionOf(link).forget();
+      return this.#introduce(link, uplink);
+    }
     if (link.channel?.gateway === uplink.gateway && link.knows(peer)) return;
     if (link.dropIfDisplaced(peer)) {
       // A link that is wanted has already begun to search.

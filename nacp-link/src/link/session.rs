@@ -95,7 +95,7 @@ impl Session {
     }
 
     pub(super) fn come_online(&mut self, app: &AppId, out: &mut Out) {
-        self.introduction.stop();
+        self.introduction.finish();
         self.begin_check(app, out);
     }
 

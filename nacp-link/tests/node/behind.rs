@@ -1,7 +1,7 @@
 //! Apps behind our gateways (specification, section 9).
 
 use nacp_link::{Admittance, LinkState, MessageReport, Verdict};
-use nacp_proto::{Body, Message, Native, PeerInfo, RequestOptions, Response, Signal};
+use nacp_proto::{Body, Message, MessageId, Native, PeerInfo, RequestOptions, Response, Signal};
 use nacp_test_support::link::{
     ACCEPTOR, DIALLER, Hand, Intake, Serve, World, ack, app, id, ms, payload, quiet, secs,
 };
@@ -45,7 +45,10 @@ fn native(gateway: &Hand, link: u8) -> Native {
 
 /// `z` answers the last introduction.
 fn answer_introduction(world: &mut World, gateway: &Hand, link: u8) {
-    let parent_id = gateway.last_id(world, "introduce");
+    answer(world, gateway, gateway.last_id(world, "introduce"), link);
+}
+
+fn answer(world: &mut World, gateway: &Hand, parent_id: MessageId, link: u8) {
     let info = PeerInfo {
         native: Some(native(gateway, link)),
         ..PeerInfo::default()
@@ -370,6 +373,62 @@ fn an_introduction_of_a_record_that_we_do_not_know_may_be_old_and_is_asked_for()
     assert_eq!(world.register_warnings(0), []);
 }
 
+#[test]
+fn a_predecessors_late_response_does_not_bind_once_its_successor_has_introduced_itself() {
+    // The predecessor's own introduction may be lost, early or late.
+    for links in [&[2][..], &[1, 2], &[2, 1]] {
+        let (mut world, gateway) = with_hand();
+        world.signal(0, "z", "m1");
+        world.run();
+        let first = gateway.last_id(&world, "introduce");
+        for link in links {
+            say(
+                &mut world,
+                &gateway,
+                "z",
+                introduce(&native(&gateway, *link)),
+            );
+        }
+        answer(&mut world, &gateway, first.clone(), 1);
+        assert_eq!(world.state(0, "z"), Some(LinkState::Offline), "{links:?}");
+        assert_ne!(gateway.last_id(&world, "introduce"), first, "{links:?}");
+        answer_introduction(&mut world, &gateway, 2);
+        assert_eq!(world.state(0, "z"), Some(LinkState::Online), "{links:?}");
+        assert_eq!(times(&world, &gateway, "introduce"), [0, 0], "{links:?}");
+        assert_eq!(times(&world, &gateway, "signal m1"), [0], "{links:?}");
+        assert_eq!(world.register_warnings(0), []);
+    }
+}
+
+#[test]
+fn a_predecessors_late_introduction_does_not_resume_once_its_successor_has_introduced_itself() {
+    let (mut world, gateway) = with_hand();
+    world.signal(0, "z", "m1");
+    world.run();
+    answer_introduction(&mut world, &gateway, 1);
+    for link in [2, 1, 1] {
+        say(
+            &mut world,
+            &gateway,
+            "z",
+            introduce(&native(&gateway, link)),
+        );
+        assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
+    }
+    assert_eq!(times(&world, &gateway, "signal m1"), [0]);
+    // The late copies contradict the first response.
+    for state in [LinkState::Offline, LinkState::Online] {
+        answer_introduction(&mut world, &gateway, 2);
+        assert_eq!(world.state(0, "z"), Some(state));
+    }
+
+    // Now that the doubt is settled, the known link needs no question.
+    let introductions = times(&world, &gateway, "introduce");
+    say(&mut world, &gateway, "z", introduce(&native(&gateway, 2)));
+    assert_eq!(world.state(0, "z"), Some(LinkState::Online));
+    assert_eq!(times(&world, &gateway, "introduce"), introductions);
+}
+
 /// The first copies leave when a second introduction has already put everything back.
 #[test]
 fn what_a_slow_line_accepts_late_has_reached_an_app_that_then_forgets_us() {
@@ -454,7 +513,7 @@ fn gateways_are_asked_in_turn() {
     answer_introduction(&mut world, &second, 1);
     assert_eq!(second.heard(&world).last(), Some(&"signal m1"));
     // What a native app sends otherwise than by the link's way is dropped; a foreign one's is handled.
-    let own = nacp_proto::MessageId::sequenced(1, 1);
+    let own = MessageId::sequenced(1, 1);
     first.say_as(&mut world, own, &app("z"), &app("a"), signal("astray"));
     say(&mut world, &first, "f", signal("foreign"));
     assert_eq!(world.handled(0), ["foreign"]);

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
-use nacp_proto::{Instance, MessageId};
+use nacp_proto::{Instance, LinkId, MessageId};
 
 use crate::ids::LinkKey;
 
@@ -29,12 +29,22 @@ impl Stamp {
     }
 }
 
+#[derive(Debug)]
+struct Sent {
+    id: MessageId,
+    by: LinkKey,
+    /// The link with which the app has introduced itself since. A response with another may be a predecessor's.
+    claimed: Option<LinkId>,
+}
+
 /// Our introductions to an app that has no connection here.
 #[derive(Debug, Default)]
 pub(crate) struct Introduction {
-    /// The last ones, each with its gateway.
-    sent: VecDeque<(MessageId, LinkKey)>,
+    /// The last ones.
+    sent: VecDeque<Sent>,
     is_unanswered: bool,
+    /// Whether the app has introduced itself with an unknown link since it was last online.
+    is_in_doubt: bool,
     /// When the next is due while the app is offline.
     next: Option<Instant>,
     /// The position in [`PAUSES`].
@@ -55,9 +65,9 @@ impl Introduction {
 
     /// As [`begin`](Self::begin), and ignores the responses to earlier ones.
     pub(crate) fn restart(&mut self, now: Instant) {
-        let received = self.received;
         *self = Self {
-            received,
+            received: self.received,
+            is_in_doubt: self.is_in_doubt,
             ..Self::default()
         };
         self.begin(now);
@@ -70,9 +80,40 @@ impl Introduction {
         self.no_route.retain(|known| *known != gateway);
     }
 
-    /// Stops retrying, because the app is online or no gateway is.
+    /// Stops retrying, because no gateway is online.
     pub(crate) const fn stop(&mut self) {
         self.next = None;
+    }
+
+    /// Stops retrying and doubting, because the app is online.
+    pub(crate) fn finish(&mut self) {
+        self.stop();
+        self.is_in_doubt = false;
+        for sent in &mut self.sent {
+            sent.claimed = None;
+        }
+    }
+
+    /// Records an introduction that cannot bring the link online. Forgets those of ours that two links could now answer.
+    pub(crate) fn doubt(&mut self, link: LinkId) {
+        self.is_in_doubt = true;
+        self.sent
+            .retain_mut(|sent| *sent.claimed.get_or_insert(link) == link);
+    }
+
+    /// Returns whether only a response can show which link is current.
+    pub(crate) const fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt
+    }
+
+    /// Returns whether the app has introduced itself with another link since we sent this one, and then forgets all of ours.
+    pub(crate) fn forget_if_contradicted(&mut self, id: &MessageId, link: Option<LinkId>) -> bool {
+        let sent = self.sent.iter().find(|sent| sent.id == *id);
+        let is_contradicted = sent.is_some_and(|it| it.claimed.is_some() && it.claimed != link);
+        if is_contradicted {
+            self.sent.clear();
+        }
+        is_contradicted
     }
 
     /// Records an introduction, and schedules its retry. Returns the gateway of the last one if that is unanswered.
@@ -84,7 +125,8 @@ impl Introduction {
         if self.sent.len() == MAX_SENT {
             self.sent.pop_front();
         }
-        self.sent.push_back((id, by));
+        let claimed = None;
+        self.sent.push_back(Sent { id, by, claimed });
         self.is_unanswered = true;
         unanswered
     }
@@ -93,12 +135,12 @@ impl Introduction {
     /// later of two routes.
     #[inline]
     pub(crate) fn is_ours(&self, introduction: &MessageId) -> bool {
-        let Some((_, latest)) = self.sent.back() else {
+        let Some(latest) = self.sent.back() else {
             return false;
         };
         cold_path();
-        let mut same_route = self.sent.iter().rev().take_while(|(_, by)| by == latest);
-        same_route.any(|(id, _)| id == introduction)
+        let mut same_route = self.sent.iter().rev().take_while(|it| it.by == latest.by);
+        same_route.any(|sent| sent.id == *introduction)
     }
 
     /// Returns whether its response counts, and would be the first.
@@ -117,14 +159,14 @@ impl Introduction {
 
     /// Ignores the responses to earlier ones, which may come from the predecessor of the instance that has answered this one.
     pub(crate) fn forget_before(&mut self, answered: &MessageId) {
-        let position = self.sent.iter().position(|(id, _)| id == answered);
+        let position = self.sent.iter().position(|sent| sent.id == *answered);
         self.sent.drain(..position.unwrap_or(0));
     }
 
     /// Returns the gateway of the latest one, until one is answered.
     pub(crate) fn unanswered_by(&self) -> Option<LinkKey> {
         let latest = self.sent.back().filter(|_| self.is_unanswered);
-        latest.map(|(_, by)| *by)
+        latest.map(|sent| sent.by)
     }
 
     /// Returns the gateway through which the app has yet to answer, although it has introduced itself.
@@ -149,7 +191,7 @@ impl Introduction {
     }
 
     pub(crate) fn has_no_route(&mut self, gateway: LinkKey) {
-        self.sent.retain(|(_, by)| *by != gateway);
+        self.sent.retain(|sent| sent.by != gateway);
         if !self.no_route.contains(&gateway) {
             self.no_route.push(gateway);
         }

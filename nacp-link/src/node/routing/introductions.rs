@@ -101,7 +101,7 @@ impl Node {
     }
 
     /// Accepts an admitted app's introduction. Since it may be stale, it brings the link online
-    /// only if its `link` id is known; otherwise the response to our own introduction does.
+    /// only if its `link` id is known and not in doubt; otherwise the response to our own introduction does.
     pub(crate) fn accept_introduction(&mut self, introduced: Introduced, terms: Terms) {
         let Introduced {
             app,
@@ -122,6 +122,7 @@ impl Node {
         }
         let ours = link.session().introduction().unanswered_by();
         let (is_known, state) = (link.session().matches(native), link.state());
+        let is_in_doubt = link.session().introduction().is_in_doubt();
         let keeps_link = self.offer_terms(key, introduced.via(), &terms);
         if !keeps_link && state != LinkState::Online {
             self.drop_link(key, Cause::PrincipalChanged);
@@ -131,7 +132,7 @@ impl Node {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
         }
-        if is_known && keeps_link {
+        if is_known && keeps_link && !is_in_doubt {
             self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
         } else {
@@ -139,7 +140,9 @@ impl Node {
             let Some(link) = self.links.get_mut(key) else {
                 return;
             };
-            if link.session().introduction().unanswered_by().is_none() {
+            let introduction = link.session_mut().introduction_mut();
+            introduction.doubt(native.link);
+            if introduction.unanswered_by().is_none() {
                 self.send_introduction(key, Some(*gateway));
             }
         }
@@ -203,9 +206,13 @@ impl Node {
             &response.outcome,
             PeerInfo::from_introduction(&response.payload),
         ) {
-            link.session_mut()
-                .introduction_mut()
-                .forget_before(&response.parent_id);
+            let introduction = link.session_mut().introduction_mut();
+            let responder = info.native.map(|native| native.link);
+            if introduction.forget_if_contradicted(&response.parent_id, responder) {
+                self.send_introduction(key, Some(gateway));
+                return true;
+            }
+            introduction.forget_before(&response.parent_id);
             // A further response matters only if the session or the route has changed.
             let is_known = info
                 .native
