@@ -29,10 +29,11 @@ const BOUNDS: &[(&str, u64, u64)] = &[
     ("refused until its limit", 10, u64::MAX),
     ("renewed subscription", 500, u64::MAX),
     ("unreachable", 200, 700),
+    ("exempt: answer to an abort cut off", 0, 2),
     ("exempt: cut off", 300, 750),
     ("exempt: dropped with a limit", 10, 70),
     ("exempt: failed in doubt", 50, 200),
-    ("exempt: misbound", 0, 20),
+    ("exempt: misbound", 0, 4),
     ("exempt: overtaken by a replay", 0, 10),
     ("exempt: replayed", 5, 60),
     ("exempt: resubmitted by key", 15, 80),
@@ -215,7 +216,9 @@ fn check_end(scene: &Scene, record: &Record, (at, end): (u64, &End), counts: &mu
         End::Unanswered(PeerGone | SessionLost) | End::Unavailable => {
             if seen.runs.is_empty() {
                 assert!(
-                    counts.add("exempt: failed in doubt", seen.is_in_doubt()),
+                    counts.add("exempt: failed in doubt", seen.is_in_doubt())
+                        // The unregister lists every request whose response is unacknowledged (4.9.1).
+                        || counts.add("exempt: answer to an abort cut off", seen.is_skip_cut_off),
                     "4.9.4 a request fails that never started: {record:?}"
                 );
             } else {

@@ -26,6 +26,8 @@ pub(super) struct Seen {
     /// Whether its server's link was online then.
     pub(super) has_ended_online: bool,
     pub(super) is_aborted: bool,
+    /// Whether a server had answered its abort instead of starting it, and stopped without a full drain before the answer arrived.
+    pub(super) is_skip_cut_off: bool,
     pub(super) is_released: bool,
     /// Whether its client took the server for its predecessor, whose response to an introduction came late.
     pub(super) was_misbound: bool,
@@ -54,6 +56,8 @@ pub(super) struct Attempt {
     pub(super) is_in_doubt: bool,
     /// Whether it was open when the client got an unregister.
     pub(super) has_met_unregister: bool,
+    /// Whether its server has answered its abort instead of starting it.
+    pub(super) is_skipped: bool,
 }
 
 #[derive(Debug)]
@@ -168,6 +172,7 @@ impl Scene {
                 was_offline: false,
                 is_in_doubt: false,
                 has_met_unregister: false,
+                is_skipped: false,
             });
         }
     }
@@ -184,6 +189,8 @@ impl Scene {
 
     pub(super) fn cut_off(&mut self, client: usize, server: usize) {
         for Record { plan, seen } in &mut self.records {
+            let is_waiting = |it: &Attempt| it.is_skipped && it.is_open && it.server == server;
+            seen.is_skip_cut_off |= plan.client == client && seen.attempts.iter().any(is_waiting);
             for run in &mut seen.runs {
                 run.is_cut_off |=
                     (plan.client, run.process.0) == (client, server) && seen.end.is_none();

@@ -94,6 +94,20 @@ impl Process {
                 signal,
                 ..
             } => self.receive(scene, run, &signal),
+            Effect::Signal {
+                request,
+                run: None,
+                signal: Signal::Abort,
+                ..
+            } => {
+                let attempts = scene
+                    .records
+                    .iter_mut()
+                    .flat_map(|it| &mut it.seen.attempts);
+                for attempt in attempts.filter(|it| it.id == request) {
+                    attempt.is_skipped = true;
+                }
+            }
             Effect::Interrupt { run, .. } => {
                 if let Some(handler) = self.server.handler(run) {
                     handler.is_interrupted = true;
