@@ -411,6 +411,15 @@ test("9.2.4: a late introduction does not resume once a successor has introduced
   assert.deepEqual([stateAfter(SUCCESSOR), link.peer.instance, introductions(wire).length], ["online", "2", sent]);
 });
 
+test("9.2.4: a successor's introduction that crosses this app's puts the known link in doubt too", async (t) => {
+  const { wires, reach } = await setUp(t, {}, ["one", "two"]);
+  const link = await reach(PREDECESSOR);
+  link.lose("disconnected");
+  assert.deepEqual(wires.map((wire) => introductions(wire).length), [1, 1]);
+  const stateAfter = (peer) => (request(wires[0], "NApp.introduce", peer), link.state);
+  assert.deepEqual([SUCCESSOR, PREDECESSOR].map(stateAfter), ["offline", "offline"]);
+});
+
 async function currentRequests(wire, info = native("1")) {
   const { since, open, until } = (await responseTo(wire, request(wire, "NApp.introduce", info))).payload;
   return { since, open, until };

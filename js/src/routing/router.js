@@ -284,22 +284,33 @@ export class Router {
     const introduction = this.#introductionOf(link);
     if (introduction.isOutdated(peer.instance, t)) return;
     const hasCrossed = introduction.isUnanswered && introduction.uplink !== uplink;
+    const resumes = link.knows(peer) && !introduction.isInDoubt;
+    if (!resumes) this.#doubt(uplink, link, peer.link);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes, peer);
     const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
-    if (link.knows(peer) && !introduction.isInDoubt) {
+    if (resumes) {
       introduction.finish();
       return link.reroute(new Relay(uplink), respond);
-    }
-    introduction.doubt(peer.link);
-    if (link.state === "online") {
-      link.lose("reintroduced");
-      if (introduction.uplink !== uplink) introduction.restart();
     }
     if (!introduction.isUnanswered) this.#introduce(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();
+  }
+
+  /**
+   * Takes the link offline until a response shows which one is current.
+   * @param {Uplink} uplink
+   * @param {Link} link
+   * @param {unknown} claimed
+   */
+  #doubt(uplink, link, claimed) {
+    const introduction = this.#introductionOf(link);
+    introduction.doubt(claimed);
+    if (link.state !== "online") return;
+    link.lose("reintroduced");
+    if (introduction.uplink !== uplink) introduction.restart();
   }
 
   /**

@@ -429,6 +429,23 @@ fn a_predecessors_late_introduction_does_not_resume_once_its_successor_has_intro
     assert_eq!(times(&world, &gateway, "introduce"), introductions);
 }
 
+#[test]
+fn a_successors_introduction_that_crosses_ours_puts_the_known_link_in_doubt_too() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    second.ack_all(&mut world, false);
+    say(&mut world, &first, "z", introduce(&native(&first, 1)));
+    answer_introduction(&mut world, &first, 1);
+    // The ACK timeout starts an introduction, which stays unanswered.
+    world.signal(0, "z", "m1");
+    world.advance(secs(10));
+    assert_eq!(times(&world, &first, "introduce"), [0, 10]);
+    for link in [2, 1] {
+        say(&mut world, &second, "z", introduce(&native(&first, link)));
+        assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
+    }
+}
+
 /// The first copies leave when a second introduction has already put everything back.
 #[test]
 fn what_a_slow_line_accepts_late_has_reached_an_app_that_then_forgets_us() {

@@ -128,23 +128,17 @@ impl Node {
             self.drop_link(key, Cause::PrincipalChanged);
             return self.accept_introduction(introduced, terms);
         }
+        let resumes = is_known && keeps_link && !is_in_doubt;
+        let is_asking = !resumes && self.doubt(key, native);
         if ours.is_some_and(|by| by != *gateway) && self.config.app_id < *app {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
         }
-        if is_known && keeps_link && !is_in_doubt {
+        if resumes {
             self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
-        } else {
-            self.take_offline(key, Cause::Reintroduced);
-            let Some(link) = self.links.get_mut(key) else {
-                return;
-            };
-            let introduction = link.session_mut().introduction_mut();
-            introduction.doubt(native.link);
-            if introduction.unanswered_by().is_none() {
-                self.send_introduction(key, Some(*gateway));
-            }
+        } else if !is_asking {
+            self.send_introduction(key, Some(*gateway));
         }
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
@@ -159,6 +153,16 @@ impl Node {
             let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));
             self.answer_introduction(&introduced, response);
         }
+    }
+
+    /// Takes the link offline until a response shows which one is current. Returns whether such a response is awaited.
+    fn doubt(&mut self, key: LinkKey, claimed: &Native) -> bool {
+        self.take_offline(key, Cause::Reintroduced);
+        self.links.get_mut(key).is_some_and(|link| {
+            let introduction = link.session_mut().introduction_mut();
+            introduction.doubt(claimed.link);
+            introduction.unanswered_by().is_some()
+        })
     }
 
     pub(crate) fn refuse_introduction(&mut self, to: &Introduced) {
