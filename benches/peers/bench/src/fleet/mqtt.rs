@@ -16,6 +16,16 @@ use crate::{
 const REDIAL: Duration = Duration::from_secs(1);
 /// With rumqttc's 5 s, clients give up before an overloaded mosquitto answers, and their next attempts keep it overloaded.
 const CONNECT_TIMEOUT_S: u64 = 60;
+/// rustls also offers a key share for P-384, for which OpenSSL has no fast code. mosquitto has no setting of its own for this.
+const OPENSSL_CONFIG: &str = "\
+openssl_conf = init
+[init]
+ssl_conf = ssl
+[ssl]
+system_default = defaults
+[defaults]
+Groups = X25519
+";
 
 pub struct Mqtt;
 
@@ -37,7 +47,9 @@ impl System for Mqtt {
         );
         let (config, mut command) = (site.folder().join("broker.conf"), Command::new("mosquitto"));
         fs::write(&config, settings)?;
-        command.arg("-c").arg(config);
+        let openssl = site.folder().join("openssl.cnf");
+        fs::write(&openssl, OPENSSL_CONFIG)?;
+        command.env("OPENSSL_CONF", openssl).arg("-c").arg(config);
         Ok(command)
     }
 

@@ -1,6 +1,6 @@
 //! nats-server without JetStream, and async-nats's clients.
 
-use std::{future::ready, process::Command, sync::Arc};
+use std::{fs, future::ready, process::Command, sync::Arc};
 
 use anyhow::Result;
 use async_nats::{Client, ConnectOptions, Event};
@@ -21,19 +21,14 @@ impl System for Nats {
     type Caller = Core;
 
     fn server(site: &Site) -> Result<Command> {
-        let mut command = Command::new("nats-server");
-        command.args([
-            "--addr",
-            &site.addr.ip().to_string(),
-            "--port",
-            &site.addr.port().to_string(),
-        ]);
-        command
-            .arg("--tls")
-            .arg("--tlscert")
-            .arg(&site.keys.certificate)
-            .arg("--tlskey")
-            .arg(&site.keys.key);
+        // rustls also offers a key share for P-384, which takes this server several times as long.
+        let settings = format!(
+            "listen: {}\ntls {{ cert_file: {:?}, key_file: {:?}, curve_preferences: [X25519] }}\n",
+            site.addr, site.keys.certificate, site.keys.key
+        );
+        let (config, mut command) = (site.folder().join("nats.conf"), Command::new("nats-server"));
+        fs::write(&config, settings)?;
+        command.arg("-c").arg(config);
         Ok(command)
     }
 
