@@ -17,6 +17,8 @@ export class DeployWorld extends Simulator {
   /** Whether a server has ever ended without the client receiving its unregister. To the client that is a crash. */
   #hasMissedGoodbye = false;
   #hasCut = false;
+  /** A request whose late copy has reached a successor before the client noticed it. The client's session must then end as in a crash. */
+  #earlyReplay;
 
   /** Throws at the first violation, with the trace. */
   async run() {
@@ -34,6 +36,7 @@ export class DeployWorld extends Simulator {
     if (!isOver()) this.violate("a request never ends");
     // Late copies are still under way.
     await this.advance(6000);
+    this.#rejectEarlyReplay();
   }
 
   send({ form, work }) {
@@ -89,8 +92,10 @@ export class DeployWorld extends Simulator {
       if (known && instance && instance !== known) {
         if (!this.#hasCut && this.#isOrdered) this.violate("4.9: a server has left without an unregister, although nothing was lost");
         this.#hasMissedGoodbye = true;
+        this.#earlyReplay = undefined;
         for (const request of this.#requests) request.hasSeenCrash = true;
       }
+      if (!instance) this.#rejectEarlyReplay();
       known = instance;
     };
   }
@@ -116,6 +121,7 @@ export class DeployWorld extends Simulator {
 
   #serve(host) {
     const { app } = host;
+    host.instance = app.session({}).instance;
     // A context does not show the id of its request, so that is passed as a header.
     const serve = app.handlers.serve.bind(app.handlers);
     app.handlers.serve = (link, request) => serve(link, { ...request, headers: { id: request.id } });
@@ -136,8 +142,14 @@ export class DeployWorld extends Simulator {
     for (const { host, id } of starts) {
       const isReplay = id === start.id && this.#hasMissedGoodbye;
       const isResubmission = form === "keyed" && (host.isCutShort || hasSeenCrash);
-      if (host === start.host || !(isReplay || isResubmission)) this.violate(`${n} runs twice`);
+      if (host !== start.host && (isReplay || isResubmission)) continue;
+      if (host === start.host || id !== start.id || this.#link.peer.instance !== host.instance) this.violate(`${n} runs twice`);
+      this.#earlyReplay = n;
     }
     starts.push(start);
+  }
+
+  #rejectEarlyReplay() {
+    if (this.#earlyReplay !== undefined) this.violate(`${this.#earlyReplay} runs twice`);
   }
 }
