@@ -14,11 +14,7 @@ export class DeployWorld extends Simulator {
   #requests = [];
   #hosts = {};
   #link;
-  /** Whether a server has ever ended without the client receiving its unregister. To the client that is a crash. */
-  #hasMissedGoodbye = false;
   #hasCut = false;
-  /** A request whose late copy has reached a successor before the client noticed it. The client's session must then end as in a crash. */
-  #earlyReplay;
 
   /** Throws at the first violation, with the trace. */
   async run() {
@@ -36,7 +32,7 @@ export class DeployWorld extends Simulator {
     if (!isOver()) this.violate("a request never ends");
     // Late copies are still under way.
     await this.advance(6000);
-    this.#rejectEarlyReplay();
+    this.#checkReplays();
   }
 
   send({ form, work }) {
@@ -91,11 +87,10 @@ export class DeployWorld extends Simulator {
       const { instance } = link.peer;
       if (known && instance && instance !== known) {
         if (!this.#hasCut && this.#isOrdered) this.violate("4.9: a server has left without an unregister, although nothing was lost");
-        this.#hasMissedGoodbye = true;
-        this.#earlyReplay = undefined;
+        // To the client, a server that ends without an unregister has crashed.
         for (const request of this.#requests) request.hasSeenCrash = true;
       }
-      if (!instance) this.#rejectEarlyReplay();
+      if (!instance) this.#checkReplays();
       known = instance;
     };
   }
@@ -121,7 +116,6 @@ export class DeployWorld extends Simulator {
 
   #serve(host) {
     const { app } = host;
-    host.instance = app.session({}).instance;
     // A context does not show the id of its request, so that is passed as a header.
     const serve = app.handlers.serve.bind(app.handlers);
     app.handlers.serve = (link, request) => serve(link, { ...request, headers: { id: request.id } });
@@ -137,19 +131,19 @@ export class DeployWorld extends Simulator {
     if (this.plan.gateway) app.connect("gateway@gateway", { forever: true });
   }
 
-  #checkStart({ n, form, starts, hasSeenCrash }, start) {
+  #checkStart(request, start) {
+    const { n, form, starts, hasSeenCrash } = request;
     this.log(`${n} starts as ${start.id}`);
     for (const { host, id } of starts) {
-      const isReplay = id === start.id && this.#hasMissedGoodbye;
       const isResubmission = form === "keyed" && (host.isCutShort || hasSeenCrash);
-      if (host !== start.host && (isReplay || isResubmission)) continue;
-      if (host === start.host || id !== start.id || this.#link.peer.instance !== host.instance) this.violate(`${n} runs twice`);
-      this.#earlyReplay = n;
+      if (host === start.host || !(isResubmission || id === start.id)) this.violate(`${n} runs twice`);
+      request.isReplayed ||= !isResubmission;
     }
     starts.push(start);
   }
 
-  #rejectEarlyReplay() {
-    if (this.#earlyReplay !== undefined) this.violate(`${this.#earlyReplay} runs twice`);
+  /** Only a crash excuses a replay (section 11). A late copy can start before the client notices, so this waits for the session's end. */
+  #checkReplays() {
+    for (const { n, isReplayed, hasSeenCrash } of this.#requests) if (isReplayed && !hasSeenCrash) this.violate(`${n} runs twice`);
   }
 }
