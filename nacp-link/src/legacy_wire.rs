@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use nacp_proto::{Instance, Payload, Text};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::extra_keys::{extend, register_keys};
 
 /// The token that a 0.1 acceptor issues for each connection. It discards the link unless the next register presents it.
 #[derive(Debug, Deserialize)]
@@ -59,24 +60,4 @@ pub(crate) fn is_legacy_register(message: Bytes) -> bool {
         link: Option<Text>,
     }
     register_keys(message).is_some_and(|keys: Keys| keys.instance.is_some() && keys.link.is_none())
-}
-
-/// Reads keys of an encoded register's payload that `nacp-proto` does not keep.
-pub(crate) fn register_keys<K: DeserializeOwned>(message: Bytes) -> Option<K> {
-    #[derive(Deserialize)]
-    struct Register<K> {
-        payload: K,
-    }
-    let register: Register<K> = Payload::from_cbor(message).ok()?.decode().ok()?;
-    Some(register.payload)
-}
-
-/// Concatenates two CBOR maps of fewer than 24 entries in total. Decoding them instead could alter a credential.
-pub(crate) fn extend(map: &Payload, keys: &impl Serialize) -> Option<Payload> {
-    const MAP: u8 = 0xa0;
-    let keys = Payload::binary(keys).ok()?;
-    let (head, entries) = map.as_cbor().split_first()?;
-    let (added, more) = keys.as_cbor().split_first()?;
-    let head = head.checked_add(added.checked_sub(MAP)?)?;
-    Payload::from_cbor([&[head], entries, more].concat()).ok()
 }

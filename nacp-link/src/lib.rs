@@ -108,6 +108,7 @@ mod config;
 mod dial_error;
 mod event;
 mod exposure;
+mod extra_keys;
 mod farewell;
 mod grants;
 mod ids;

@@ -9,7 +9,7 @@ use nacp_proto::Payload;
 use serde::{Deserialize, Serialize};
 
 use crate::Config;
-use crate::legacy_wire::{extend, register_keys};
+use crate::extra_keys::{extend, register_keys};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RelayWindow(NonZeroU32);

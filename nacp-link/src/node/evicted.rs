@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use nacp_proto::{LinkId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
+use crate::extra_keys::extend;
 use crate::ids::hex;
-use crate::legacy_wire::extend;
 
 /// Beyond this, an app learns only that its session is lost.
 const CAPACITY: usize = 256;

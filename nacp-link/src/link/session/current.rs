@@ -3,8 +3,8 @@
 use nacp_proto::{Body, Decoded, EnvelopeRef, MessageId, MessageType, Payload};
 use serde::{Deserialize, Serialize};
 
+use crate::extra_keys::extend;
 use crate::farewell::ENVELOPE;
-use crate::legacy_wire::extend;
 use crate::out;
 use crate::peer::RECEIPT;
 use crate::record::Record;

@@ -68,7 +68,7 @@ impl Node {
     pub(super) fn introduce_if_idle(&mut self, from: &AppId, by: LinkKey) {
         if let Some((key, link)) = self.links.find(from)
             && link.state() != LinkState::Online
-            && link.session().introduction().unanswered_by().is_none()
+            && !self.is_introducing(key)
         {
             self.send_introduction(key, Some(by));
         }
@@ -85,8 +85,7 @@ impl Node {
         if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
-        } else if link.session().introduction().unanswered_by().is_some() && self.admitted.is_none()
-        {
+        } else if self.is_introducing(key) && self.admitted.is_none() {
             self.accept_introduction(introduced, Terms::default());
         } else {
             self.admit_introduced(introduced);
@@ -129,7 +128,9 @@ impl Node {
             return self.accept_introduction(introduced, terms);
         }
         let resumes = is_known && keeps_link && !is_in_doubt;
-        let is_asking = !resumes && self.doubt(key, native);
+        if !resumes {
+            self.doubt(key, native);
+        }
         if ours.is_some_and(|by| by != *gateway) && self.config.app_id < *app {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
@@ -137,7 +138,7 @@ impl Node {
         if resumes {
             self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
-        } else if !is_asking {
+        } else if !self.is_introducing(key) {
             self.send_introduction(key, Some(*gateway));
         }
         // Another principal must not start a session with the link that its response will end.
@@ -155,14 +156,18 @@ impl Node {
         }
     }
 
-    /// Takes the link offline until a response shows which one is current. Returns whether such a response is awaited.
-    fn doubt(&mut self, key: LinkKey, claimed: &Native) -> bool {
+    /// Takes the link offline until a response shows which one is current.
+    fn doubt(&mut self, key: LinkKey, claimed: &Native) {
         self.take_offline(key, Cause::Reintroduced);
-        self.links.get_mut(key).is_some_and(|link| {
-            let introduction = link.session_mut().introduction_mut();
-            introduction.doubt(claimed.link);
-            introduction.unanswered_by().is_some()
-        })
+        if let Some(link) = self.links.get_mut(key) {
+            link.session_mut().introduction_mut().doubt(claimed.link);
+        }
+    }
+
+    /// Returns whether one of our introductions awaits its response.
+    fn is_introducing(&self, key: LinkKey) -> bool {
+        let link = self.links.get(key);
+        link.is_some_and(|link| link.session().introduction().unanswered_by().is_some())
     }
 
     pub(crate) fn refuse_introduction(&mut self, to: &Introduced) {
