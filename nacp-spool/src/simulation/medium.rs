@@ -16,12 +16,18 @@ impl Change {
     fn apply(&self, bytes: &mut Vec<u8>) {
         match self {
             Self::Write(at, data) => {
-                bytes.resize(bytes.len().max(at + data.len()), 0);
+                resize(bytes, bytes.len().max(at + data.len()));
                 bytes[*at..at + data.len()].copy_from_slice(data);
             }
-            Self::Resize(len) => bytes.resize(*len, 0),
+            Self::Resize(len) => resize(bytes, *len),
         }
     }
+}
+
+/// In a development build, `Vec::resize` writes one byte at a time, which would be a third of the simulation's work.
+fn resize(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.append(&mut vec![0; len - bytes.len()]);
 }
 
 #[derive(Clone, Default)]
