@@ -420,6 +420,18 @@ test("9.2.4: a successor's introduction that crosses this app's puts the known l
   assert.deepEqual([SUCCESSOR, PREDECESSOR].map(stateAfter), ["offline", "offline"]);
 });
 
+test("9.2.2: a retry takes the gateway through which the app has just been heard", async (t) => {
+  const { app, wires, advance } = await setUp(t, {}, ["one", "two"]);
+  const counts = () => wires.map((wire) => introductions(wire).length);
+  // The second introduction arrives while this app's is unanswered.
+  for (const wire of [wires[0], wires[0]]) request(wire, "NApp.introduce", native("1"));
+  await advance(1000);
+  assert.deepEqual(counts(), [2, 0]);
+  // So the slow response to the first one still counts.
+  wires[0].answer(introductions(wires[0])[0], native("1"));
+  assert.equal(app.links.get("peer").state, "online");
+});
+
 async function currentRequests(wire, info = native("1")) {
   const { since, open, until } = (await responseTo(wire, request(wire, "NApp.introduce", info))).payload;
   return { since, open, until };

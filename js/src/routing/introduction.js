@@ -32,6 +32,8 @@ export class Introduction {
 
   /** @type {Uplink | undefined} The gateway of the latest introduction. */
   uplink;
+  /** @type {Uplink | undefined} The gateway through which the app has been heard since then. */
+  retryBy;
   isUnanswered = false;
   /** Whether the app has introduced itself with an unknown link since it was last online. */
   isInDoubt = false;
@@ -52,7 +54,7 @@ export class Introduction {
     this.#retries = 0;
     this.isUnanswered = false;
     this.noRoute = new WeakSet();
-    this.refusal = undefined;
+    this.refusal = this.retryBy = undefined;
   }
 
   /**
@@ -62,6 +64,7 @@ export class Introduction {
   sent(id, uplink) {
     this.#sent = uplink === this.uplink ? [...this.#sent, { id }].slice(-MAX_SENT) : [{ id }];
     this.uplink = uplink;
+    this.retryBy = undefined;
     this.isUnanswered = true;
   }
 

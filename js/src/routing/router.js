@@ -228,7 +228,7 @@ export class Router {
     if (!link) return;
     const introduction = this.#introductionOf(link);
     if (!introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
-    if (!introduction.isUnanswered) this.#introduce(link, uplink);
+    this.#introduceBy(link, uplink);
   }
 
   /**
@@ -294,7 +294,7 @@ export class Router {
       introduction.finish();
       return link.reroute(new Relay(uplink), respond);
     }
-    if (!introduction.isUnanswered) this.#introduce(link, uplink);
+    this.#introduceBy(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();
   }
@@ -396,6 +396,17 @@ export class Router {
   }
 
   /**
+   * Sends an introduction through the gateway by which the app has just been heard. If one is unanswered, its retry takes that gateway instead.
+   * @param {Link} link
+   * @param {Uplink} uplink
+   */
+  #introduceBy(link, uplink) {
+    const introduction = this.#introductionOf(link);
+    if (introduction.isUnanswered) introduction.retryBy = uplink;
+    else this.#introduce(link, uplink);
+  }
+
+  /**
    * Sends an introduction through `preferred`, or else through the next gateway, and schedules a retry.
    * @param {Link} link
    * @param {Uplink} [preferred]
@@ -404,7 +415,8 @@ export class Router {
     const introduction = this.#introductionOf(link);
     introduction.schedule(() => this.#retry(link, introduction), introduction.nextDelay(link.state === "dropped" && link.isForever));
     const uplinks = [...this.#uplinks.values()];
-    const uplink = preferred ?? uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
+    const next = uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
+    const uplink = preferred ?? uplinks.find((other) => other === introduction.retryBy) ?? next;
     if (!uplink) return;
     const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#napp.session(link));
     message.id = unqueuedId(message.id);

@@ -35,12 +35,11 @@ impl Node {
             return;
         }
         self.gateways.insert(key);
-        let online = self.gateways.online(&self.links);
-        let turn = online.iter().position(|other| *other == key);
+        let turn = self.gateways.turn_of(key, &self.links);
         for (other, link) in self.links.iter_mut() {
             if other != key && link.state() != LinkState::Online {
                 let introduction = link.session_mut().introduction_mut();
-                introduction.begin_by(self.out.now(), key, turn.unwrap_or(0));
+                introduction.begin_by(self.out.now(), key, turn);
                 self.out.touch(other);
             }
         }
@@ -130,7 +129,7 @@ impl Node {
             {
                 self.out.touch(key);
             }
-            self.introduce_if_idle(from, gateway);
+            self.introduce_if_offline(from, gateway);
             return None;
         }
         if known.is_some_and(|link| link.session().current_requests().is_late(decoded)) {
@@ -142,7 +141,7 @@ impl Node {
             return None;
         }
         if id.sequence().is_some() && !needs_no_route {
-            self.introduce_if_idle(from, gateway);
+            self.introduce_if_offline(from, gateway);
         }
         self.find_or_open_link(from).ok()
     }

@@ -446,6 +446,24 @@ fn a_successors_introduction_that_crosses_ours_puts_the_known_link_in_doubt_too(
     }
 }
 
+#[test]
+fn a_retry_takes_the_gateway_through_which_the_app_has_just_been_heard() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    second.ack_all(&mut world, false);
+    // The second introduction arrives while ours is unanswered.
+    for _ in 0..2 {
+        say(&mut world, &first, "z", introduce(&native(&first, 1)));
+    }
+    let oldest = first.last_id(&world, "introduce");
+    world.advance(secs(1));
+    assert_eq!(times(&world, &first, "introduce"), [0, 1]);
+    assert_eq!(times(&world, &second, "introduce"), []);
+    // So the slow response to our first one still counts.
+    answer(&mut world, &first, oldest, 1);
+    assert_eq!(world.state(0, "z"), Some(LinkState::Online));
+}
+
 /// The first copies leave when a second introduction has already put everything back.
 #[test]
 fn what_a_slow_line_accepts_late_has_reached_an_app_that_then_forgets_us() {

@@ -80,6 +80,11 @@ impl Introduction {
         self.no_route.retain(|known| *known != gateway);
     }
 
+    /// Chooses the gateway of the next retry.
+    pub(crate) const fn set_turn(&mut self, turn: usize) {
+        self.turn = turn;
+    }
+
     /// Stops retrying, because no gateway is online.
     pub(crate) const fn stop(&mut self) {
         self.next = None;

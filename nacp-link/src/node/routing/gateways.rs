@@ -50,4 +50,10 @@ impl Gateways {
         let keys = self.keys.iter().copied();
         keys.filter(|key| links.own_peer(*key).is_some()).collect()
     }
+
+    /// Returns a gateway's position in the round robin.
+    pub(crate) fn turn_of(&self, key: LinkKey, links: &Links) -> usize {
+        let position = self.online(links).iter().position(|other| *other == key);
+        position.unwrap_or(0)
+    }
 }

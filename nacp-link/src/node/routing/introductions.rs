@@ -65,12 +65,22 @@ impl Node {
     }
 
     /// Tries the gateway through which an offline app has just reached us.
-    pub(super) fn introduce_if_idle(&mut self, from: &AppId, by: LinkKey) {
+    pub(super) fn introduce_if_offline(&mut self, from: &AppId, by: LinkKey) {
         if let Some((key, link)) = self.links.find(from)
             && link.state() != LinkState::Online
-            && !self.is_introducing(key)
         {
-            self.send_introduction(key, Some(by));
+            self.introduce_by(key, by);
+        }
+    }
+
+    /// Sends an introduction through this gateway. If one is unanswered, its retry takes that gateway instead.
+    fn introduce_by(&mut self, key: LinkKey, by: LinkKey) {
+        if !self.is_introducing(key) {
+            return self.send_introduction(key, Some(by));
+        }
+        let turn = self.gateways.turn_of(by, &self.links);
+        if let Some(link) = self.links.get_mut(key) {
+            link.session_mut().introduction_mut().set_turn(turn);
         }
     }
 
@@ -138,8 +148,8 @@ impl Node {
         if resumes {
             self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
-        } else if !self.is_introducing(key) {
-            self.send_introduction(key, Some(*gateway));
+        } else {
+            self.introduce_by(key, *gateway);
         }
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
