@@ -4,6 +4,7 @@ pub(crate) mod peer;
 pub(crate) mod refusals;
 
 use std::collections::VecDeque;
+use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -60,6 +61,7 @@ impl Connections {
                 continue;
             };
             if let Err(index) = known.queue(lane, encoded) {
+                cold_path();
                 node.handle_send_failed(now, peer, index);
             }
             // Nearly everything in one batch goes to one peer, and a repeated flush is harmless.

@@ -88,7 +88,7 @@ impl Link {
     #[inline]
     pub(crate) fn accepted(&mut self, place: Place, connection: u32, out: &mut Out) {
         match self.outbound.accept(&self.cx, place, connection, out) {
-            Acceptance::Stale => {}
+            Acceptance::Stale => cold_path(),
             // Only the deadline is new, which needs no full update.
             Acceptance::AckPending(deadline) if out.has_fast_path() && !self.waits_for_room() => {
                 out.timers.set(&mut self.alarm, deadline);
@@ -113,6 +113,7 @@ impl Link {
     #[inline]
     pub(crate) fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if out::is_aside(id) {
+            cold_path();
             if *id == EXPIRY && self.own_peer().is_some() {
                 self.excuse_disconnect();
             }

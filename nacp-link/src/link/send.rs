@@ -213,6 +213,7 @@ impl Link {
     }
 
     /// Sends the next notice. No other may be unanswered, so that notices take one place in the outbox at most.
+    #[cold]
     pub(super) fn send_abandoned(&mut self, out: &mut Out) {
         let Some((payload, rest)) = self.calls.take_notice() else {
             return;

@@ -251,6 +251,7 @@ impl Node {
         }
         if decoded.message_type().is_none_or(MessageType::is_reliable) {
             if link.is_flooded() {
+                cold_path();
                 return false;
             }
             let answered = match decoded.body() {
@@ -287,11 +288,10 @@ impl Node {
                 }
                 return false;
             }
-            // This response is what reveals a new instance, whose ids may repeat those of the old one.
-            if !link.is_new(id)
-                && !answered.is_some_and(|id| link.session().introduction().awaits(id))
-            {
-                return false;
+            if !link.is_new(id) {
+                cold_path();
+                // This response is what reveals a new instance, whose ids may repeat those of the old one.
+                return answered.is_some_and(|id| link.session().introduction().awaits(id));
             }
         }
         true

@@ -145,6 +145,7 @@ impl Reader {
             let batch = tokio::select! {
                 biased;
                 command = poll_fn(|cx| self.io.poll_command(cx)) => {
+                    cold_path();
                     match command {
                         Command::Registered { native, account } => {
                             receiver.registered();

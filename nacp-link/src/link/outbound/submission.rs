@@ -87,6 +87,7 @@ impl Outbound {
     fn may_submit(&self, cx: &Context, rank: Rank, bytes: u64, span: Load) -> bool {
         let (in_flight, pending) = (self.outbox.in_flight(), self.outbox.ack_pending());
         if self.poison.is_isolating() {
+            cold_path();
             return in_flight.count + pending.count == 0;
         }
         let unacknowledged = in_flight.bytes.saturating_add(pending.bytes);
@@ -150,6 +151,7 @@ impl Outbound {
         out: &mut Out,
     ) -> Acceptance {
         if !self.is_current(connection) {
+            cold_path();
             self.outbox.accepted_before(place);
             return Acceptance::Stale;
         }

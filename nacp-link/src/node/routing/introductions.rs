@@ -1,7 +1,5 @@
 //! Introductions, which replace the register between apps that reach each other through a gateway.
 
-use std::hint::cold_path;
-
 use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
@@ -216,7 +214,20 @@ impl Node {
                 && link.outbound().is_unacknowledged(&response.parent_id)
                 && !link.is_unregister(&response.parent_id);
         }
-        cold_path();
+        self.handle_introduction_response(gateway, key, response);
+        true
+    }
+
+    #[cold]
+    fn handle_introduction_response(
+        &mut self,
+        gateway: LinkKey,
+        key: LinkKey,
+        response: &Response,
+    ) {
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
         link.session_mut().introduction_mut().answered();
         let is_online = link.state() == LinkState::Online;
         if is_no_route(&response.outcome) && !is_online {
@@ -228,8 +239,7 @@ impl Node {
             let introduction = link.session_mut().introduction_mut();
             let responder = info.native.map(|native| native.link);
             if introduction.forget_if_contradicted(&response.parent_id, responder) {
-                self.send_introduction(key, Some(gateway));
-                return true;
+                return self.send_introduction(key, Some(gateway));
             }
             introduction.forget_before(&response.parent_id);
             // A further response matters only if the session or the route has changed.
@@ -242,7 +252,6 @@ impl Node {
                 self.bind_by(key, gateway, info, &response.payload);
             }
         }
-        true
     }
 
     /// Identifies an app from its response to our introduction.
