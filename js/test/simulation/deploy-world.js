@@ -88,7 +88,10 @@ export class DeployWorld extends Simulator {
       if (known && instance && instance !== known) {
         if (!this.#hasCut && this.#isOrdered) this.violate("4.9: a server has left without an unregister, although nothing was lost");
         // To the client, a server that ends without an unregister has crashed.
-        for (const request of this.#requests) request.hasSeenCrash = true;
+        for (const request of this.#requests) {
+          request.hasSeenCrash = true;
+          request.awaitsCrash &&= request.isOver;
+        }
       }
       if (!instance) this.#checkReplays();
       known = instance;
@@ -137,13 +140,13 @@ export class DeployWorld extends Simulator {
     for (const { host, id } of starts) {
       const isResubmission = form === "keyed" && (host.isCutShort || hasSeenCrash);
       if (host === start.host || !(isResubmission || id === start.id)) this.violate(`${n} runs twice`);
-      request.isReplayed ||= !isResubmission;
+      request.awaitsCrash ||= !(isResubmission || hasSeenCrash);
     }
     starts.push(start);
   }
 
-  /** Only a crash excuses a replay (section 11). A late copy can start before the client notices, so this waits for the session's end. */
+  /** Only a crash excuses a replay (section 11). A late copy of an open request can start before the client notices that crash. */
   #checkReplays() {
-    for (const { n, isReplayed, hasSeenCrash } of this.#requests) if (isReplayed && !hasSeenCrash) this.violate(`${n} runs twice`);
+    for (const { n, awaitsCrash } of this.#requests) if (awaitsCrash) this.violate(`${n} runs twice`);
   }
 }
