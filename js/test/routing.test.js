@@ -420,7 +420,7 @@ test("9.2.4: a successor's introduction that crosses this app's puts the known l
   assert.deepEqual([SUCCESSOR, PREDECESSOR].map(stateAfter), ["offline", "offline"]);
 });
 
-test("9.2.2: a retry takes the gateway through which the app has just been heard", async (t) => {
+test("9.2.2: a retry takes the gateway through which the app has introduced itself", async (t) => {
   const { app, wires, advance } = await setUp(t, {}, ["one", "two"]);
   const counts = () => wires.map((wire) => introductions(wire).length);
   // The second introduction arrives while this app's is unanswered.
@@ -430,6 +430,14 @@ test("9.2.2: a retry takes the gateway through which the app has just been heard
   // So the slow response to the first one still counts.
   wires[0].answer(introductions(wires[0])[0], native("1"));
   assert.equal(app.links.get("peer").state, "online");
+});
+
+test("9.2.2: other messages do not keep the retries on a gateway that may carry only one direction", async (t) => {
+  const { wires, advance } = await setUp(t, {}, ["one", "two"]);
+  request(wires[0], "NApp.introduce", native("1"));
+  request(wires[0], "note", 1);
+  await advance(1000);
+  assert.deepEqual(wires.map((wire) => introductions(wire).length), [1, 1]);
 });
 
 async function currentRequests(wire, info = native("1")) {

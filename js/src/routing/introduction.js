@@ -32,7 +32,7 @@ export class Introduction {
 
   /** @type {Uplink | undefined} The gateway of the latest introduction. */
   uplink;
-  /** @type {Uplink | undefined} The gateway through which the app has been heard since then. */
+  /** @type {Uplink | undefined} The gateway through which the app has introduced itself since then. */
   retryBy;
   isUnanswered = false;
   /** Whether the app has introduced itself with an unknown link since it was last online. */

@@ -228,7 +228,7 @@ export class Router {
     if (!link) return;
     const introduction = this.#introductionOf(link);
     if (!introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
-    this.#introduceBy(link, uplink);
+    if (!introduction.isUnanswered) this.#introduce(link, uplink);
   }
 
   /**
@@ -294,7 +294,8 @@ export class Router {
       introduction.finish();
       return link.reroute(new Relay(uplink), respond);
     }
-    this.#introduceBy(link, uplink);
+    if (introduction.isUnanswered) introduction.retryBy = uplink;
+    else this.#introduce(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();
   }
@@ -393,17 +394,6 @@ export class Router {
   #search(link, uplink) {
     this.#introductionOf(link).restart();
     this.#introduce(link, uplink);
-  }
-
-  /**
-   * Sends an introduction through the gateway by which the app has just been heard. If one is unanswered, its retry takes that gateway instead.
-   * @param {Link} link
-   * @param {Uplink} uplink
-   */
-  #introduceBy(link, uplink) {
-    const introduction = this.#introductionOf(link);
-    if (introduction.isUnanswered) introduction.retryBy = uplink;
-    else this.#introduce(link, uplink);
   }
 
   /**

@@ -129,7 +129,7 @@ impl Node {
             {
                 self.out.touch(key);
             }
-            self.introduce_if_offline(from, gateway);
+            self.introduce_if_idle(from, gateway);
             return None;
         }
         if known.is_some_and(|link| link.session().current_requests().is_late(decoded)) {
@@ -141,7 +141,7 @@ impl Node {
             return None;
         }
         if id.sequence().is_some() && !needs_no_route {
-            self.introduce_if_offline(from, gateway);
+            self.introduce_if_idle(from, gateway);
         }
         self.find_or_open_link(from).ok()
     }

@@ -447,7 +447,7 @@ fn a_successors_introduction_that_crosses_ours_puts_the_known_link_in_doubt_too(
 }
 
 #[test]
-fn a_retry_takes_the_gateway_through_which_the_app_has_just_been_heard() {
+fn a_retry_takes_the_gateway_through_which_the_app_has_introduced_itself() {
     let (mut world, first) = with_hand();
     let second = world.chosen(0, "h", true);
     second.ack_all(&mut world, false);
@@ -462,6 +462,19 @@ fn a_retry_takes_the_gateway_through_which_the_app_has_just_been_heard() {
     // So the slow response to our first one still counts.
     answer(&mut world, &first, oldest, 1);
     assert_eq!(world.state(0, "z"), Some(LinkState::Online));
+}
+
+#[test]
+fn other_messages_do_not_keep_the_retries_on_a_gateway_that_may_carry_only_one_direction() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    second.ack_all(&mut world, false);
+    say(&mut world, &first, "z", introduce(&native(&first, 1)));
+    let own = MessageId::sequenced(1, 1);
+    first.say_as(&mut world, own, &app("z"), &app("a"), signal("m1"));
+    world.advance(secs(1));
+    assert_eq!(times(&world, &first, "introduce"), [0]);
+    assert_eq!(times(&world, &second, "introduce"), [1]);
 }
 
 /// The first copies leave when a second introduction has already put everything back.

@@ -63,16 +63,17 @@ impl Node {
     }
 
     /// Tries the gateway through which an offline app has just reached us.
-    pub(super) fn introduce_if_offline(&mut self, from: &AppId, by: LinkKey) {
+    pub(super) fn introduce_if_idle(&mut self, from: &AppId, by: LinkKey) {
         if let Some((key, link)) = self.links.find(from)
             && link.state() != LinkState::Online
+            && !self.is_introducing(key)
         {
-            self.introduce_by(key, by);
+            self.send_introduction(key, Some(by));
         }
     }
 
-    /// Sends an introduction through this gateway. If one is unanswered, its retry takes that gateway instead.
-    fn introduce_by(&mut self, key: LinkKey, by: LinkKey) {
+    /// Introduces us through the gateway of the app's introduction. If one of ours is unanswered, its retry takes that gateway instead.
+    fn introduce_in_return(&mut self, key: LinkKey, by: LinkKey) {
         if !self.is_introducing(key) {
             return self.send_introduction(key, Some(by));
         }
@@ -147,7 +148,7 @@ impl Node {
             self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
         } else {
-            self.introduce_by(key, *gateway);
+            self.introduce_in_return(key, *gateway);
         }
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
