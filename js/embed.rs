@@ -73,6 +73,7 @@ modules! {
     "src/streams/iterators.js",
     "src/streams/ledger.js",
     "src/streams/limit.js",
+    "src/streams/marker.js",
     "src/streams/multiplexer.js",
     "src/streams/outflow.js",
     "src/streams/pages.js",

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { frames } from "../src/wire/frames.js";
-import { SEGMENT } from "../src/wire/segment.js";
+import { SEGMENT, parseSegment } from "../src/wire/segment.js";
 import { Wire, WireApp, native } from "./apps.js";
 import { crash } from "./network.js";
 import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
@@ -160,6 +160,58 @@ test("9.2.10: segments stay within the relay window, and do not pile up behind i
   for (let turn = 0; turn < 2; turn++) await settled();
   const sizes = wire.heard.filter(({ meta }) => meta.parentId === SEGMENT).map(({ payload }) => payload.length - 25);
   assert.deepEqual([sizes, link.waiting], [Array(7).fill(2048), 7]);
+});
+
+/** Starts a download of 8 segments through a gateway. `segments` returns those sent so far, with the offset in KiB or as a marker. */
+async function download(t) {
+  const { app, wire, reach, advance } = await setUp(t);
+  app.stream("bulk", () => [new Uint8Array(70_000)].values());
+  const link = await reach();
+  request(wire, "NApp.stream", [{ name: "bulk", id: 1, credit: 65_536 }, {}], { kind: "event" });
+  await advance(1);
+  const sent = () => wire.heard.filter(({ meta }) => meta.parentId === SEGMENT);
+  const acknowledge = async (...indexes) => {
+    for (const index of indexes) ack(wire, sent()[index].id);
+    await advance(1);
+  };
+  const later = () => sent().slice(8).map(({ payload }) => (payload.length === 0 ? "marker" : parseSegment(payload).offset / 1024));
+  assert.equal(sent().length, 8);
+  return { link, advance, acknowledge, later };
+}
+
+test("17.4.7: a segment that a later one overtakes is sent again at once, and the link stays online", async (t) => {
+  const { link, advance, acknowledge, later } = await download(t);
+  await acknowledge(0, 1, 4, 5, 6, 7);
+  assert.deepEqual(later(), [16, 24]);
+  await acknowledge(8, 9);
+  const states = [];
+  link.onstate = () => states.push(link.state);
+  await advance(11_000);
+  assert.deepEqual([later(), states], [[16, 24], []]);
+});
+
+test("17.4.7: markers reveal the loss of the last segments, and of what is sent again", async (t) => {
+  const { advance, acknowledge, later } = await download(t);
+  await acknowledge(0, 1, 2, 3, 4, 5);
+  const counts = [];
+  for (const time of [240, 20, 480, 20]) counts.push((await advance(time), later().length));
+  assert.deepEqual(counts, [0, 1, 1, 2]);
+  await acknowledge(9);
+  await advance(990);
+  assert.deepEqual(later().slice(2), [48, 56]);
+  await advance(20);
+  await acknowledge(12);
+  assert.deepEqual(later().slice(2), [48, 56, "marker", 48, 56]);
+});
+
+test("17.4.7: ACKs that keep their round trip cause no marker", async (t) => {
+  const { advance, acknowledge, later } = await download(t);
+  for (const index of range(8)) {
+    await advance(index === 0 ? 900 : 1000);
+    await acknowledge(index);
+  }
+  await advance(5000);
+  assert.deepEqual(later(), []);
 });
 
 test("a foreign app is served without introducing itself", async (t) => {

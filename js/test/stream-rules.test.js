@@ -239,6 +239,15 @@ test("17.4.3: a disconnect halves the limit, to between 8 and 64 KiB", () => {
   assert.deepEqual([ack(64, 0, 100), lost(), lost(), lost(), lost(), lost()], [1024, 64, 32, 16, 8, 8]);
 });
 
+test("17.4.7: a loss caps the limit at half of the flight, once in a round and until a disconnect", () => {
+  const { limit, ack } = measured(100);
+  const lost = (sentAt, now, inFlight) => (limit.handleLoss({ bytes: 0, sentAt }, now, inFlight * KIB), limit.bytes / KIB);
+  assert.deepEqual([ack(64, 0, 100), lost(200, 300, 1024), lost(300, 400, 512), lost(301, 401, 512), lost(402, 502, 64)], [1024, 512, 512, 256, 256]);
+  assert.deepEqual([lost(402, 502, 65), ack(64, 600, 700)], [64, 68]);
+  limit.handleDisconnect();
+  assert.deepEqual([ack(0, 700, 800), ack(32, 800, 900)], [34, 512]);
+});
+
 test("17.4.4: a segment carries an eighth of the flight limit or the relay window, between 1 and 64 KiB", () => {
   const flight = new Flight(resolveLimits());
   const sizes = () => [Infinity, 32 * KIB, 0].map((relayWindow) => flight.segmentBytes(relayWindow) / KIB);

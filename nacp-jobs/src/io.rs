@@ -99,6 +99,7 @@ pub(crate) enum Timer {
     StreamDrain(RunId),
     StreamDeadline(RunId),
     StreamPause(AppId),
+    StreamMarker(AppId),
     /// A held request expires.
     Held(Token),
     Holder(AppId),

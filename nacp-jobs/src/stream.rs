@@ -14,6 +14,7 @@ mod items;
 mod ledger;
 mod lifecycle;
 mod limit;
+mod marker;
 mod pace;
 mod pair;
 mod receiver;

@@ -8,7 +8,10 @@ const MAX_SEGMENT = 64 << 10;
 /** Estimated bytes of bookkeeping for one segment. */
 const SEGMENT_COST = 1024;
 
-/** @typedef {{ bytes: number, size: number, sentAt: number }} Ticket One unacknowledged segment: the bytes of its data and its message. */
+/**
+ * One unacknowledged segment: the bytes of its data, of its message, and of all data in flight once it had been sent.
+ * @typedef {{ bytes: number, size: number, flight: number, sentAt: number }} Ticket
+ */
 
 export class Flight {
   #limit = new FlightLimit();
@@ -23,6 +26,10 @@ export class Flight {
     this.#maxBytes = Math.min(queueMaxBytes / 4, memoryMax / 32);
     // Calls also need room in the outbox's window, however large the cap is.
     this.#maxCount = Math.min(queueMaxCount / 4, PROTOCOL.sendWindow / 2);
+  }
+
+  get hasFreePlace() {
+    return this.#count + 1 <= this.#maxCount;
   }
 
   get allocated() {
@@ -46,7 +53,7 @@ export class Flight {
   hasRoom({ bytes, size }, freeMemory, relayWindow) {
     if (this.#count === 0) return true;
     // Without the envelopes, a first window leaves in one flight.
-    if (this.#count + 1 > this.#maxCount || this.#bytes + bytes > this.#limit.bytes) return false;
+    if (!this.hasFreePlace || this.#bytes + bytes > this.#limit.bytes) return false;
     return this.#size + size <= Math.min(this.#maxBytes, relayWindow) && this.allocated + size <= freeMemory / 24;
   }
 
@@ -59,7 +66,7 @@ export class Flight {
     this.#bytes += bytes;
     this.#size += size;
     this.#count += 1;
-    return { bytes, size, sentAt: now };
+    return { bytes, size, flight: this.#bytes, sentAt: now };
   }
 
   /** @param {Ticket} ticket */
@@ -75,6 +82,15 @@ export class Flight {
    */
   handleAck(ticket, now) {
     this.#limit.handleAck(ticket, now, this.#bytes);
+    this.remove(ticket);
+  }
+
+  /**
+   * @param {Ticket} ticket
+   * @param {number} now
+   */
+  handleLoss(ticket, now) {
+    this.#limit.handleLoss(ticket, now, ticket.flight);
     this.remove(ticket);
   }
 

@@ -12,6 +12,8 @@ const [SLACK, SMALL_LIMIT] = [50, 512 << 10];
 const MAX_GAIN = 16;
 /** The round trips in which TCP's own window may be what delays an ACK. */
 const SLOW_START = 10;
+/** The acknowledged bytes that raise the cap by one. It then doubles in about eleven rounds. */
+const RECOVERY = 16;
 
 /** @typedef {{ bytes: number, sentAt: number }} Sample An acknowledged segment. Only its data counts. */
 
@@ -24,6 +26,9 @@ export class FlightLimit {
   #firstDataAt = Infinity;
   /** The round's first segment, the time of its ACK, and all bytes acknowledged from then on. */
   #round = { first: { bytes: 0, sentAt: 0 }, beganAt: -Infinity, bytes: 0 };
+  /** Set by a loss. A gateway's buffer can overflow before any delay shows, so the rate alone would overflow it in every round. */
+  #cap = Infinity;
+  #cappedAt = -Infinity;
 
   /**
    * @param {Sample} segment
@@ -45,13 +50,27 @@ export class FlightLimit {
       // So little data cannot have caused the delay, so the path has changed.
       [this.#shortestRoundTrip, this.#shortestBytes] = [roundTrip, segment.bytes];
     }
+    this.#cap += segment.bytes / RECOVERY;
+    this.bytes = Math.min(this.bytes, this.#cap);
+  }
+
+  /**
+   * @param {Sample} segment
+   * @param {number} now
+   * @param {number} inFlight The bytes that were unacknowledged once it had been sent.
+   */
+  handleLoss({ sentAt }, now, inFlight) {
+    // A smaller flight is not the cause. What was sent before the last reduction does not show whether that was enough.
+    if (inFlight <= FIRST_LIMIT || sentAt <= this.#cappedAt) return;
+    [this.#cap, this.#cappedAt] = [Math.max(inFlight / 2, FIRST_LIMIT), now];
+    this.bytes = Math.min(this.bytes, this.#cap);
   }
 
   handleDisconnect() {
     this.bytes = Math.max(Math.min(this.bytes / 2, FIRST_LIMIT), MIN_LIMIT);
     // The next connection may take a longer route.
-    this.#shortestRoundTrip = this.#firstDataAt = Infinity;
-    this.#round.beganAt = -Infinity;
+    this.#shortestRoundTrip = this.#firstDataAt = this.#cap = Infinity;
+    this.#round.beganAt = this.#cappedAt = -Infinity;
   }
 
   /**

@@ -4,6 +4,7 @@
 import { StreamError } from "../base/error.js";
 import { Flight } from "./flight.js";
 import { Allowance, Share } from "./ledger.js";
+import { Marker } from "./marker.js";
 import { Pair } from "./pair.js";
 import { CANCEL, NO_DATA, SEGMENT, WORKER, encodeSegment, parseSegment } from "../wire/segment.js";
 import { queueTask } from "../base/turn.js";
@@ -16,6 +17,8 @@ const ENVELOPE = 224;
 const MAX_CANCELS = 65_536;
 /** Estimated bytes of one of them. */
 const CANCEL_COST = 64;
+/** Why a segment is taken back from the outbox when a later one has been acknowledged. */
+const OVERTAKEN = "overtaken";
 
 /** @typedef {{ app: string, limits: import("../base/limits.js").Limits, streamLedger: import("./ledger.js").Ledger, random(bytes: number): string }} App */
 
@@ -28,8 +31,9 @@ export class Multiplexer {
   #due = new Set();
   /** @type {Set<number>} */
   #cancels = new Set();
-  /** @type {Set<string>} The message ids of the unacknowledged segments. */
+  /** @type {Set<string>} The message ids of the unacknowledged segments, oldest first. */
   #inFlight = new Set();
+  #marker = new Marker(() => this.#flight.hasFreePlace && this.#send());
   #isScheduled = false;
   /** @type {(() => void) | undefined} Called when a segment with data is received or acknowledged. */
   ondata;
@@ -202,23 +206,38 @@ export class Multiplexer {
   }
 
   /**
-   * @param {import("../wire/segment.js").Segment} segment
-   * @param {(reason?: string) => void} onsettled
+   * @param {import("../wire/segment.js").Segment} [segment] Without one, it sends a marker.
+   * @param {(reason?: string) => void} [onsettled]
    */
   #send(segment, onsettled) {
-    const { id, bytes, t } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, encodeSegment(segment));
-    const ticket = this.#flight.add({ bytes: segment.data.length, size: bytes.length }, performance.now());
+    const { id, bytes, t } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, segment ? encodeSegment(segment) : NO_DATA);
+    const ticket = this.#flight.add({ bytes: segment?.data.length ?? 0, size: bytes.length }, performance.now());
     this.#inFlight.add(id);
+    const isRelayed = this.#sender.relayWindow < Infinity;
+    if (isRelayed) this.#marker.handleSent();
     this.#account();
     /** @param {string} [reason] */
     const settle = (reason) => {
+      const now = performance.now();
+      if (!reason && isRelayed) this.#withdrawBefore(id);
       this.#inFlight.delete(id);
-      if (reason) this.#flight.remove(ticket);
-      else this.#flight.handleAck(ticket, performance.now());
+      if (!reason) this.#flight.handleAck(ticket, now);
+      else if (reason === OVERTAKEN) this.#flight.handleLoss(ticket, now);
+      else this.#flight.remove(ticket);
+      if (this.#inFlight.size === 0) this.#marker.stop();
+      else if (!reason && isRelayed) this.#marker.handleAck(now - ticket.sentAt);
       this.#account();
-      onsettled(reason);
+      onsettled?.(reason);
       this.flushSoon();
     };
     this.#sender.send({ id, bytes, t }, { settle });
+  }
+
+  /** @param {string} acknowledged */
+  #withdrawBefore(acknowledged) {
+    for (const id of this.#inFlight) {
+      if (id === acknowledged) return;
+      this.#sender.outbox.take(id, OVERTAKEN);
+    }
   }
 }

@@ -119,6 +119,7 @@ export class DeployWorld extends Simulator {
 
   #serve(host) {
     const { app } = host;
+    host.instance = app.session({}).instance;
     // A context does not show the id of its request, so that is passed as a header.
     const serve = app.handlers.serve.bind(app.handlers);
     app.handlers.serve = (link, request) => serve(link, { ...request, headers: { id: request.id } });
@@ -140,7 +141,9 @@ export class DeployWorld extends Simulator {
     for (const { host, id } of starts) {
       const isResubmission = form === "keyed" && (host.isCutShort || hasSeenCrash);
       if (host === start.host || !(isResubmission || id === start.id)) this.violate(`${n} runs twice`);
-      request.awaitsCrash ||= !(isResubmission || hasSeenCrash);
+      if (isResubmission || hasSeenCrash) continue;
+      if (this.#link.peer.instance !== host.instance) this.violate(`${n} runs twice`);
+      request.awaitsCrash = true;
     }
     starts.push(start);
   }

@@ -44,6 +44,7 @@ export class StreamWorld extends Simulator {
     if (meta.target === OPEN) for (const key of [id, payload[0].id]) this.#jobsById.set(key, this.jobs[payload[1]]);
     if (type === "response") this.#jobsById.get(meta.parentId)?.handleResponse(meta);
     if (meta.parentId !== SEGMENT) return;
+    if (payload.length === 0) return void (this.plan.gateway || this.violate("17.4.7: a marker is sent on a direct link"));
     const segment = parseSegment(payload);
     this.#jobsById.get(segment.id)[segment.flags & WORKER ? "handleWorkerSegment" : "handleCallerSegment"](segment);
   }

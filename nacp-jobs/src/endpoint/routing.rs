@@ -161,6 +161,7 @@ impl Endpoint {
                 self.streams.handle_memory_due(io);
             }
             Timer::StreamPause(app) => self.streams.handle_pause_due(io, &app),
+            Timer::StreamMarker(app) => self.streams.handle_marker_due(io, &app),
             Timer::Held(token) => self.with_holder(|it, io| it.handle_expired(io, token)),
             Timer::Holder(app) => self.with_holder(|it, io| it.handle_due(io, &app)),
             Timer::Routes => self.startup.update(io),

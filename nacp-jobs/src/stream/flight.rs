@@ -26,6 +26,19 @@ pub(super) struct InFlight {
     pub(super) content: Content,
     pub(super) message: Outstanding,
     pub(super) sent_at: Instant,
+    /// The bytes that were in flight then, with its own.
+    flight: u64,
+}
+
+impl InFlight {
+    pub(super) const fn new(content: Content, message: Outstanding, sent_at: Instant) -> Self {
+        Self {
+            content,
+            message,
+            sent_at,
+            flight: 0,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -33,13 +46,15 @@ pub(super) enum Content {
     Span(StreamOwner, Span),
     /// The response to an unknown id.
     Cancel(u64),
+    /// Nothing. Its ACK shows whether the earlier segments have arrived.
+    Marker,
 }
 
 impl Content {
     pub(super) const fn len(&self) -> usize {
         match self {
             Self::Span(_, span) => span.data.len(),
-            Self::Cancel(_) => 0,
+            Self::Cancel(_) | Self::Marker => 0,
         }
     }
 }
@@ -72,8 +87,9 @@ impl Flight {
         self.segments.len()
     }
 
-    pub(super) fn push(&mut self, segment: InFlight) {
+    pub(super) fn push(&mut self, mut segment: InFlight) {
         self.bytes += segment.content.len() as u64;
+        segment.flight = self.bytes;
         // A link with one watch needs only two slots: for its first segment, and for a value.
         if self.segments.len() < 2 {
             self.segments.reserve_exact(1);
@@ -81,8 +97,23 @@ impl Flight {
         self.segments.push_back(segment);
     }
 
+    fn index_of(&self, token: Token) -> Option<usize> {
+        self.segments.iter().position(|it| it.message.1 == token)
+    }
+
+    /// Takes the oldest segment as lost, if it precedes the one that has been acknowledged.
+    pub(super) fn pop_overtaken(&mut self, now: Instant, acknowledged: Token) -> Option<InFlight> {
+        self.index_of(acknowledged).filter(|index| *index > 0)?;
+        let lost = self.remove_at(0)?;
+        self.limit.handle_loss(lost.sent_at, now, lost.flight);
+        Some(lost)
+    }
+
     pub(super) fn remove(&mut self, token: Token) -> Option<InFlight> {
-        let index = self.segments.iter().position(|it| it.message.1 == token)?;
+        self.remove_at(self.index_of(token)?)
+    }
+
+    fn remove_at(&mut self, index: usize) -> Option<InFlight> {
         let segment = self.segments.remove(index)?;
         self.bytes -= segment.content.len() as u64;
         Some(segment)
@@ -95,6 +126,10 @@ impl Flight {
             bytes: segment.content.len() as u64,
         };
         self.limit.handle_ack(ack, self.bytes);
+    }
+
+    pub(super) const fn forget_losses(&mut self) {
+        self.limit.forget_losses();
     }
 
     /// Starts afresh for the next connection, and returns the segments of the last.

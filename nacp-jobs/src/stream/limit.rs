@@ -16,12 +16,23 @@ const JITTER: Duration = Duration::from_millis(50);
 const GAIN: u64 = 16;
 /// The round trips in which TCP's window grows from 10 packets to [`MAX`].
 const SLOW_START: u32 = 10;
+/// The acknowledged bytes that raise the cap by one. It then doubles in about eleven rounds.
+const RECOVERY: u64 = 16;
 
 #[derive(Debug)]
 pub(super) struct Limit {
     bytes: u64,
     /// `None` before the connection's first ACK.
     path: Option<Path>,
+    /// `None` until the route has lost a segment.
+    cap: Option<Cap>,
+}
+
+/// A gateway's buffer can overflow before any delay shows, so the rate alone would overflow it in every round.
+#[derive(Debug, Clone, Copy)]
+struct Cap {
+    bytes: u64,
+    lowered_at: Instant,
 }
 
 #[derive(Debug)]
@@ -63,6 +74,7 @@ impl Default for Limit {
         Self {
             bytes: FIRST,
             path: None,
+            cap: None,
         }
     }
 }
@@ -91,11 +103,32 @@ impl Limit {
             // So little data cannot have caused the delay: the path has changed.
             path.fastest = ack.sample();
         }
+        if let Some(cap) = &mut self.cap {
+            cap.bytes += ack.bytes / RECOVERY;
+            self.bytes = self.bytes.min(cap.bytes);
+        }
+    }
+
+    /// `in_flight` is the bytes that were in flight once the lost segment had been sent.
+    pub(super) fn handle_loss(&mut self, sent_at: Instant, now: Instant, in_flight: u64) {
+        // A smaller flight is not the cause. What was sent before the last reduction does not show whether that was enough.
+        if in_flight > FIRST && self.cap.is_none_or(|cap| sent_at > cap.lowered_at) {
+            let (bytes, lowered_at) = ((in_flight / 2).max(FIRST), now);
+            self.bytes = self.bytes.min(bytes);
+            self.cap = Some(Cap { bytes, lowered_at });
+        }
+    }
+
+    pub(super) const fn forget_losses(&mut self) {
+        self.cap = None;
     }
 
     /// The next connection may take another path.
     pub(super) fn handle_offline(&mut self) {
-        (self.bytes, self.path) = ((self.bytes / 2).clamp(MIN, FIRST), None);
+        *self = Self {
+            bytes: (self.bytes / 2).clamp(MIN, FIRST),
+            ..Self::default()
+        };
     }
 }
 
@@ -257,6 +290,29 @@ mod tests {
             limits.map(|(at, kib)| link.burst(at, kib, 500, 500)),
             [32, 16, 8, 128]
         );
+    }
+
+    #[test]
+    fn a_loss_caps_the_limit_at_half_of_the_flight_once_in_a_round() {
+        let mut link = Link::measured();
+        link.burst(100, 64, 100, 100);
+        let limits = [
+            (200, 300, 1024),
+            (300, 400, 512),
+            (301, 401, 512),
+            (402, 502, 64),
+            (402, 502, 65),
+        ]
+        .map(|(sent_at, now, kib)| {
+            let at = |ms| link.1 + Duration::from_millis(ms);
+            link.0.handle_loss(at(sent_at), at(now), kib * KIB);
+            link.0.bytes() / KIB
+        });
+        assert_eq!(limits, [512, 512, 256, 256, 64]);
+        assert_eq!(link.burst(600, 64, 100, 100), 68);
+        link.0.handle_offline();
+        link.ack(700, 100, 0, 0);
+        assert_eq!(link.burst(800, 32, 100, 100), 512);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use super::api::StreamFailure;
 use super::budget::MemoryMax;
 use super::entry::Role;
 use super::flight::{Content, Flight, InFlight};
+use super::marker::Marker;
 use super::pace::Pace;
 use super::segment::{Header, Side};
 use super::{Command, Entries, Streams};
@@ -34,6 +35,9 @@ pub(super) struct Route {
     /// The entries that have a segment to send.
     turns: VecDeque<StreamOwner>,
     flight: Flight,
+    /// Whether the last segment was sent through a gateway, which may drop it.
+    is_relayed: bool,
+    marker: Marker,
     pace: Pace,
     /// The largest window that a stream from the app has been widened to.
     widest: u64,
@@ -107,8 +111,39 @@ impl Route {
                 }
             }
             Content::Cancel(id) => drop(self.cancels.insert(id)),
+            Content::Marker => {}
         }
     }
+
+    /// Notes the present route. A direct connection replaces a gateway without the link going offline.
+    fn follow(&mut self, io: &mut Io, app: &AppId, limits: &SegmentLimits) {
+        if std::mem::replace(&mut self.is_relayed, limits.is_relayed) && !limits.is_relayed {
+            self.flight.forget_losses();
+            self.marker.stop(io, app);
+        }
+    }
+
+    /// Takes back the segments that an acknowledged one has overtaken, to send their content again.
+    fn withdraw_overtaken(
+        &mut self,
+        io: &mut Io,
+        entries: &mut Entries,
+        app: &AppId,
+        acknowledged: Token,
+    ) {
+        while let Some(lost) = self.flight.pop_overtaken(io.now, acknowledged) {
+            let (id, token) = lost.message;
+            io.take(token);
+            io.node.withdraw_segment(io.now, app, &id);
+            self.handle_lost(entries, lost.content);
+        }
+    }
+}
+
+/// Returns the limits of a link that is online, as far as memory allows them.
+fn limits_of(node: &Node, app: &AppId) -> Option<SegmentLimits> {
+    let limits = node.segment_limits(app)?;
+    Some(MemoryMax(node.memory_max()).restrict(limits, node.memory_used()))
 }
 
 impl Streams {
@@ -119,11 +154,10 @@ impl Streams {
     }
 
     pub(super) fn transmit(&mut self, io: &mut Io, app: &AppId) {
-        let Some((route, limits)) = self.routes.get_mut(app).zip(io.node.segment_limits(app))
-        else {
+        let Some((route, limits)) = self.routes.get_mut(app).zip(limits_of(&io.node, app)) else {
             return;
         };
-        let limits = MemoryMax(io.node.memory_max()).restrict(limits, io.node.memory_used());
+        route.follow(io, app, &limits);
         while let Some(max) = route.flight.admit(&limits)
             && let Some((payload, content, is_awaited)) =
                 route.next_segment(&mut self.entries, &limits, max)
@@ -134,12 +168,10 @@ impl Streams {
             });
             let refused = match sent {
                 Ok(message) => {
-                    let segment = InFlight {
-                        content,
-                        message,
-                        sent_at: io.now,
-                    };
-                    route.handle_sent(&mut self.entries, segment);
+                    route.handle_sent(&mut self.entries, InFlight::new(content, message, io.now));
+                    if route.is_relayed {
+                        route.marker.handle_sent(io, app);
+                    }
                     continue;
                 }
                 Err(refused) => refused,
@@ -148,7 +180,9 @@ impl Streams {
             let is_final = refused == Refused::Undelivered(Undelivered::TooLarge);
             match content {
                 Content::Cancel(_) if is_final => {}
-                Content::Cancel(_) => return route.handle_lost(&mut self.entries, content),
+                Content::Cancel(_) | Content::Marker => {
+                    return route.handle_lost(&mut self.entries, content);
+                }
                 Content::Span(owner, _) => {
                     route.handle_lost(&mut self.entries, content);
                     route.turns.push_front(owner);
@@ -184,10 +218,19 @@ impl Streams {
         let Some(route) = self.routes.get_mut(app) else {
             return;
         };
+        let is_delivered = *settlement == Settlement::Delivered;
+        if is_delivered && route.is_relayed {
+            route.withdraw_overtaken(io, &mut self.entries, app, token);
+        }
         let Some(segment) = route.flight.remove(token) else {
             return;
         };
-        if *settlement == Settlement::Delivered {
+        if route.flight.len() == 0 {
+            route.marker.stop(io, app);
+        } else if is_delivered && route.is_relayed {
+            route.marker.handle_acknowledged(io, app, &segment);
+        }
+        if is_delivered {
             route.flight.handle_acknowledged(io.now, &segment);
             if let Content::Span(owner, span) = &segment.content
                 && let Some(entry) = self.entries.change(*owner)
@@ -229,6 +272,7 @@ impl Streams {
             io.abandon(&change.app, &segment.message);
             route.handle_lost(&mut self.entries, segment.content);
         }
+        route.marker.stop(io, &change.app);
         route.pace.handle_offline(io, &change.app);
         if change.state == LinkState::Dropped {
             for owner in route.turns.drain(..) {
@@ -237,6 +281,22 @@ impl Streams {
                 }
             }
             self.routes.remove(&change.app);
+        }
+    }
+
+    pub(crate) fn handle_marker_due(&mut self, io: &mut Io, app: &AppId) {
+        let Some(route) = self.routes.get_mut(app) else {
+            return;
+        };
+        let Some(limits) = limits_of(&io.node, app).filter(|limits| limits.is_relayed) else {
+            return route.marker.stop(io, app);
+        };
+        route.marker.back_off(io, app);
+        if route.flight.len() < limits.count
+            && let Some(marker) = Marker::send(io, app)
+        {
+            route.flight.push(marker);
+            route.account(&io.node, app);
         }
     }
 

@@ -14,6 +14,7 @@ mod fleet;
 mod hand;
 mod host;
 mod jobs;
+mod losses;
 mod network;
 mod openings;
 mod oracle;

@@ -28,6 +28,8 @@ pub struct SegmentLimits {
     pub bytes: u64,
     /// The largest payload that the app and its route accept, in bytes.
     pub payload_bytes: u64,
+    /// Whether the route is a gateway, which may drop a segment and forward later ones.
+    pub is_relayed: bool,
 }
 
 impl Link {
@@ -45,6 +47,7 @@ impl Link {
                 .min(config.memory_limit() / 32)
                 .min(self.cx.route_window()),
             payload_bytes: self.max_message_bytes().saturating_sub(envelope as u64),
+            is_relayed: self.cx.state.gateway().is_some(),
         })
     }
 
@@ -66,6 +69,11 @@ impl Link {
             Rank::Usual
         };
         self.enqueue_sparing(Segment { body, is_urgent }, rank, Some(token), out)
+    }
+
+    pub(crate) fn withdraw_segment(&mut self, id: &MessageId, out: &mut Out) {
+        self.outbound.remove(id);
+        out.touch(self.cx.key);
     }
 
     /// Returns whether a request that opens streams is kept from eviction. Its job may have started, with only the ACK lost.

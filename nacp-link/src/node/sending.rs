@@ -171,6 +171,12 @@ impl Node {
         })
     }
 
+    /// Gives up a segment that a gateway has lost (specification, 17.4.7). Unlike an [abandoned](Self::abandon) one, it no longer
+    /// awaits its ACK, so the link stays online. Its token does not settle. Unknown ids are ignored.
+    pub fn withdraw_segment(&mut self, now: Instant, to: &AppId, id: &MessageId) {
+        self.with_link(now, to, |link, out| link.withdraw_segment(id, out));
+    }
+
     /// Subscribes to another app's bus. The token settles with the response; events arrive as [`Event::Notified`].
     ///
     /// # Errors

@@ -1,5 +1,7 @@
 //! Connections that are slow and break, and a gateway that loses, repeats and reorders what it relays.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use nacp_link::{DialId, Node, Origin, OverflowPolicy, PeerId, Reason, Source, Transmit};
 use nacp_proto::{Accepted, Body, Decoded, Inbound, Message, MessageId};
@@ -10,6 +12,9 @@ use super::world::Env;
 
 /// The gateway is reliable from then on, so that every run ends.
 const MISHAPS_UNTIL: u64 = 20_000;
+/// The bytes that a slow reader's socket takes at once, and those that the gateway buffers beyond them (6.2.6).
+const SOCKET_BUFFER: u64 = 64 << 10;
+const RELAY_BUFFER: u64 = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct Network {
@@ -20,6 +25,12 @@ pub(super) struct Network {
     pub(super) lateness: u64,
     /// Collects what is sent, if it is set.
     pub(super) tap: Option<Vec<Tapped>>,
+    /// The bytes per millisecond from the gateway to each app. A first burst passes at once, so the path seems fast.
+    pub(super) slow_readers: Option<u64>,
+    /// When other senders fill the gateway's buffer for them.
+    pub(super) full_during: Range<u64>,
+    /// The bytes that the gateway could not buffer for them.
+    pub(super) dropped: u64,
 }
 
 pub(super) struct Tapped {
@@ -42,6 +53,8 @@ struct Socket {
     is_frozen: bool,
     sent: Accepted,
     last_arrival: u64,
+    /// When a slow reader will have caught up, in bytes of its rate.
+    read_until: u64,
 }
 
 impl Env {
@@ -77,7 +90,33 @@ impl Env {
         *arrival - self.at
     }
 
+    /// Queues a message for a slow reader. Returns `false` if the gateway drops it.
+    fn buffer(&mut self, from: usize, bytes: &Bytes) -> bool {
+        let socket = &mut self.network.sockets[from];
+        let Some(rate) = self.network.slow_readers.filter(|_| socket.host == GATEWAY) else {
+            return true;
+        };
+        let (waiting, len) = (
+            socket.read_until.saturating_sub(self.at * rate),
+            bytes.len() as u64,
+        );
+        let is_ack = matches!(Message::decode(bytes), Ok(Decoded::Message(it)) if matches!(it.body, Body::Ack { .. }));
+        let is_full =
+            waiting > SOCKET_BUFFER + RELAY_BUFFER || self.network.full_during.contains(&self.at);
+        if is_full && !is_ack {
+            self.network.dropped += len;
+            return false;
+        }
+        socket.read_until = self.at * rate + waiting + len;
+        let delay = (waiting + len).saturating_sub(SOCKET_BUFFER) / rate;
+        socket.last_arrival = socket.last_arrival.max(self.at + delay);
+        true
+    }
+
     fn send(&mut self, from: usize, bytes: &Bytes) {
+        if !self.buffer(from, bytes) {
+            return;
+        }
         let delay = self.travel(from, bytes.len());
         let lateness = self.network.lateness.max(10 * self.setup.latency);
         let late = delay + self.rng.range(1..=lateness);

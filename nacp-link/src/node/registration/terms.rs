@@ -181,10 +181,10 @@ impl Node {
     /// An app that we have addressed needs no admission (specification, 10.2), unless its link has terms.
     pub(super) fn introducer_refused(&mut self, introduced: Introduced) {
         if let Some(admitted) = &mut self.admitted
-            && let Some((key, link)) = self.links.find(&introduced.app)
+            && let Some((key, _)) = self.links.find(&introduced.app)
         {
             admitted.withdraw_offers(key);
-            if link.session().introduction().unanswered_by().is_some() && !self.has_terms(key) {
+            if self.is_introducing(key) && !self.has_terms(key) {
                 return self.accept_introduction(introduced, Terms::default());
             }
         }

@@ -174,7 +174,7 @@ impl Node {
     }
 
     /// Returns whether one of our introductions awaits its response.
-    fn is_introducing(&self, key: LinkKey) -> bool {
+    pub(crate) fn is_introducing(&self, key: LinkKey) -> bool {
         let link = self.links.get(key);
         link.is_some_and(|link| link.session().introduction().unanswered_by().is_some())
     }

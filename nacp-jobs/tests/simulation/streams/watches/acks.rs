@@ -27,8 +27,10 @@ impl Acks {
             signal: Signal::Normal(payload),
             ..
         } = &message.body
+            && let segment = payload.as_byte_string().unwrap()
+            // A marker is empty (17.4.7).
+            && !segment.is_empty()
         {
-            let segment = payload.as_byte_string().unwrap();
             let [id, offset] =
                 [1, 17].map(|at| u64::from_be_bytes(*segment[at..].first_chunk().unwrap()));
             let end = offset + (segment.len() - HEADER) as u64;
