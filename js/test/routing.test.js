@@ -492,6 +492,19 @@ test("9.2.2: other messages do not keep the retries on a gateway that may carry 
   assert.deepEqual(wires.map((wire) => introductions(wire).length), [1, 1]);
 });
 
+test("9.2.6: an introduction crosses this app's latest, although an earlier one is answered", async (t) => {
+  const { app, wires: [one, two], advance } = await setUp(t, {}, ["one", "two"]);
+  for (const wire of [one, one]) request(wire, "NApp.introduce", native("1"));
+  await advance(1000);
+  one.answer(introductions(one)[0], native("1"));
+  request(two, "NApp.introduce", native("1"));
+  assert.deepEqual([ofType(two, "response").length, introductions(two).length], [0, 1]);
+  two.answer(introductions(two)[0], native("1"));
+  // This would take the link back to a gateway that the app has left.
+  one.answer(introductions(one)[1], native("1"));
+  assert.equal(app.links.get("peer").via, "two");
+});
+
 async function currentRequests(wire, info = native("1")) {
   const { since, open, until } = (await responseTo(wire, request(wire, "NApp.introduce", info))).payload;
   return { since, open, until };

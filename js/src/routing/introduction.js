@@ -107,6 +107,14 @@ export class Introduction {
     this.isUnanswered &&= this.#sent.length > 0;
   }
 
+  /**
+   * Returns whether the app's introduction crosses one of this app's, whose response would choose another gateway.
+   * @param {Uplink} uplink
+   */
+  isCrossedBy(uplink) {
+    return (this.isUnanswered || this.#sent.length > 0) && this.uplink !== uplink;
+  }
+
   /** Ignores the responses to all earlier introductions. */
   forget() {
     this.#sent = [];

@@ -283,7 +283,7 @@ export class Router {
     if (link.isDirect) return link.probe();
     const introduction = this.#introductionOf(link);
     if (introduction.isOutdated(peer.instance, t)) return;
-    const hasCrossed = introduction.isUnanswered && introduction.uplink !== uplink;
+    const hasCrossed = introduction.isCrossedBy(uplink);
     const resumes = link.knows(peer) && !introduction.isInDoubt;
     if (!resumes) this.#doubt(uplink, link, peer.link);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);

@@ -477,6 +477,29 @@ fn other_messages_do_not_keep_the_retries_on_a_gateway_that_may_carry_only_one_d
     assert_eq!(times(&world, &second, "introduce"), [1]);
 }
 
+#[test]
+fn an_introduction_crosses_our_latest_although_an_earlier_one_is_answered() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    second.ack_all(&mut world, false);
+    for _ in 0..2 {
+        say(&mut world, &first, "z", introduce(&native(&first, 1)));
+    }
+    let oldest = first.last_id(&world, "introduce");
+    world.advance(secs(1));
+    let latest = first.last_id(&world, "introduce");
+    answer(&mut world, &first, oldest, 1);
+    say(&mut world, &second, "z", introduce(&native(&first, 1)));
+    assert_eq!(times(&world, &second, "introduce"), [1]);
+    answer_introduction(&mut world, &second, 1);
+    // This would take the link back to a gateway that the app has left.
+    answer(&mut world, &first, latest, 1);
+    world.signal(0, "z", "m1");
+    world.run();
+    let sent = [&first, &second].map(|hand| times(&world, hand, "signal m1").len());
+    assert_eq!(sent, [0, 1]);
+}
+
 /// The first copies leave when a second introduction has already put everything back.
 #[test]
 fn what_a_slow_line_accepts_late_has_reached_an_app_that_then_forgets_us() {

@@ -43,6 +43,8 @@ pub(crate) struct Introduction {
     /// The last ones.
     sent: VecDeque<Sent>,
     is_unanswered: bool,
+    /// Whether the response to the latest is still to come, also after one to an earlier one.
+    is_latest_open: bool,
     /// Whether the app has introduced itself with an unknown link since it was last online.
     is_in_doubt: bool,
     /// When the next is due while the app is offline.
@@ -132,7 +134,7 @@ impl Introduction {
         }
         let claimed = None;
         self.sent.push_back(Sent { id, by, claimed });
-        self.is_unanswered = true;
+        (self.is_unanswered, self.is_latest_open) = (true, true);
         unanswered
     }
 
@@ -153,8 +155,14 @@ impl Introduction {
         self.is_unanswered && self.is_ours(introduction)
     }
 
+    /// Stops waiting for any response.
     pub(crate) const fn answered(&mut self) {
+        (self.is_unanswered, self.is_latest_open) = (false, false);
+    }
+
+    pub(crate) fn handle_response(&mut self, introduction: &MessageId) {
         self.is_unanswered = false;
+        self.is_latest_open &= self.sent.back().is_some_and(|it| it.id != *introduction);
     }
 
     /// Leaves the retry to the backoff, although a response has arrived.
@@ -172,6 +180,12 @@ impl Introduction {
     pub(crate) fn unanswered_by(&self) -> Option<LinkKey> {
         let latest = self.sent.back().filter(|_| self.is_unanswered);
         latest.map(|sent| sent.by)
+    }
+
+    /// Returns whether the app's introduction through this gateway crosses one of ours, whose response would choose another.
+    pub(crate) fn is_crossed_by(&self, gateway: LinkKey) -> bool {
+        let is_open = self.is_unanswered || self.is_latest_open;
+        is_open && self.sent.back().is_some_and(|latest| latest.by != gateway)
     }
 
     /// Returns the gateway through which the app has yet to answer, although it has introduced itself.

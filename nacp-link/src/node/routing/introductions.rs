@@ -128,7 +128,7 @@ impl Node {
         if link.session_mut().introduction_mut().is_outdated(*stamp) {
             return;
         }
-        let ours = link.session().introduction().unanswered_by();
+        let has_crossed = link.session().introduction().is_crossed_by(*gateway);
         let (is_known, state) = (link.session().matches(native), link.state());
         let is_in_doubt = link.session().introduction().is_in_doubt();
         let keeps_link = self.offer_terms(key, introduced.via(), &terms);
@@ -140,7 +140,7 @@ impl Node {
         if !resumes {
             self.doubt(key, native);
         }
-        if ours.is_some_and(|by| by != *gateway) && self.config.app_id < *app {
+        if has_crossed && self.config.app_id < *app {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
         }
@@ -229,7 +229,9 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
-        link.session_mut().introduction_mut().answered();
+        link.session_mut()
+            .introduction_mut()
+            .handle_response(&response.parent_id);
         let is_online = link.state() == LinkState::Online;
         if is_no_route(&response.outcome) && !is_online {
             self.no_route(key, gateway);
