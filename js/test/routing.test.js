@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { frames } from "../src/wire/frames.js";
+import { unqueuedId } from "../src/wire/ids.js";
 import { SEGMENT, parseSegment } from "../src/wire/segment.js";
 import { Wire, WireApp, native } from "./apps.js";
 import { crash } from "./network.js";
@@ -93,6 +94,20 @@ test("neither a stale introduction nor the gateway's no-route fails a call", asy
   wire.answer(introductions(wire).at(-1), native("1"));
   wire.answer(requestsTo(wire, "work")[1], "done");
   assert.deepEqual([await call, link.resumed], ["done", true]);
+});
+
+test("9.2.12: a gateway's late no-route does not fail an acknowledged call, but the app's own does", async (t) => {
+  const { app, wires: [one, two], reach } = await setUp(t, {}, ["one", "two"]);
+  const call = watch((await reach()).request("work"));
+  const [{ id: parentId }] = requestsTo(one, "work");
+  ack(one, parentId);
+  const states = [];
+  for (const [wire, id] of [[two, unqueuedId(app.message().id)], [one, unqueuedId(app.message().id)], [one, app.message().id]]) {
+    wire.say("response", { id, meta: { parentId, ...NO_ROUTE } });
+    await settled();
+    states.push(call.state);
+  }
+  assert.deepEqual(states, ["pending", "pending", "no-route"]);
 });
 
 test("a native message off the route is dropped without an ACK", async (t) => {

@@ -81,10 +81,11 @@ export class Calls {
   /**
    * Returns whether `no-route` completes a call: it is an unregister, or the app has received it and is responding itself.
    * @param {string} id
+   * @param {boolean} isFromGateway
    */
-  acceptsNoRoute(id) {
+  acceptsNoRoute(id, isFromGateway) {
     const call = this.#byId.get(id);
-    return call !== undefined && (call.isAcked || call.type === "unregister");
+    return call !== undefined && ((call.isAcked && !isFromGateway) || call.type === "unregister");
   }
 
   /**

@@ -323,8 +323,8 @@ export class Link extends Queries {
     this.account.set("open", this.#currentRequests.bytes);
   }
 
-  acceptsNoRoute(id) {
-    return this.#calls.acceptsNoRoute(id);
+  acceptsNoRoute(id, isFromGateway) {
+    return this.#calls.acceptsNoRoute(id, isFromGateway);
   }
 
   /** Continues the current session through a gateway. */

@@ -5,7 +5,7 @@ import { FULL } from "../transport/channel.js";
 import { RequestError } from "../base/error.js";
 import { Failures } from "./failures.js";
 import { frames } from "../wire/frames.js";
-import { RECEIPT, isNativeId, unqueuedId } from "../wire/ids.js";
+import { RECEIPT, isNativeId, isUnqueuedId, unqueuedId } from "../wire/ids.js";
 import { Introduction } from "./introduction.js";
 import { reserveLink } from "./registering.js";
 import { Relay, Uplink } from "./relay.js";
@@ -204,7 +204,7 @@ export class Router {
       const answered = this.#introductions.get(link)?.takeResponse(meta?.parentId);
       if (answered) return this.#handleResponse(uplink, link, message, answered.claimed);
       // The gateway responds in the name of an absent app. The message is replayed when the app returns.
-      if (meta?.whyNotOk === "no-route" && !link.acceptsNoRoute(meta.parentId)) return;
+      if (meta?.whyNotOk === "no-route" && !link.acceptsNoRoute(meta.parentId, isUnqueuedId(message.id))) return;
     }
     if (type === "ack") return link?.receive(message);
     if (link?.state !== "online") return this.#handleEarly(uplink, message);

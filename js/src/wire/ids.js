@@ -15,6 +15,14 @@ export function isNativeId(id) {
 }
 
 /**
+ * Returns whether an id is of a message that no outbox holds.
+ * @param {string} id
+ */
+export function isUnqueuedId(id) {
+  return /^ffffffff-ffff-8ff[c-f]-/.test(id);
+}
+
+/**
  * Sets all 58 bits of the queue position, keeping 64 random bits. A gateway recognises heartbeats and introductions by this mark.
  * @param {string} id A random native id.
  */

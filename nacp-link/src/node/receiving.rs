@@ -317,7 +317,9 @@ impl Node {
                 Some(INTRODUCE) => self.tell_decl(key, message),
                 Some(_) | None => return false,
             },
-            Body::Response(response) => return self.introduction_answered(bound, key, response),
+            Body::Response(response) => {
+                return self.introduction_answered(bound, key, &message.id, response);
+            }
             Body::Notify { .. } => return bound == key && self.handle_presence(key, message),
             Body::Unregister => self.handle_unregister(peer, key, message, bytes),
             Body::Request { .. }

@@ -168,6 +168,32 @@ fn no_route_means_nothing_to_a_link_that_was_online() {
 }
 
 #[test]
+fn a_late_no_route_of_a_gateway_does_not_fail_an_acknowledged_call() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    second.ack_all(&mut world, false);
+    let token = world.request(0, "z", "r1");
+    world.run();
+    answer_introduction(&mut world, &first, 1);
+    let request = first.last_id(&world, "request r1");
+    say(&mut world, &first, "z", ack(request.clone()));
+    let no_route = Body::Response(Response::not_ok(request, "no-route"));
+    // Only the app's own response has a place in an outbox.
+    let unqueued = |random| MessageId::sequenced((1 << 58) - 1, random);
+    let ids = [
+        (&second, unqueued(7)),
+        (&first, unqueued(8)),
+        (&first, MessageId::sequenced(0, 9)),
+    ];
+    let is_pending = ids.map(|(gateway, id)| {
+        gateway.say_as(&mut world, id, &app("z"), &gateway.node, no_route.clone());
+        world.run();
+        world.outcome(0, token) == "pending"
+    });
+    assert_eq!(is_pending, [true, true, false]);
+}
+
+#[test]
 fn whoever_leaves_an_app_that_is_away_behind_the_gateway_does_not_wait_for_it() {
     for is_known in [true, false] {
         let (mut world, _, wire) = start();

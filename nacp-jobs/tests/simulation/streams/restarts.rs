@@ -18,7 +18,7 @@ use oracle::Counts;
 use world::World;
 
 /// Later seeds that have found a bug, or reach a rare exemption.
-const RARE_SEEDS: [u64; 6] = [683, 687, 2180, 5478, 10355, 17014];
+const RARE_SEEDS: [u64; 7] = [683, 687, 2180, 5478, 7044, 10355, 17014];
 
 #[test]
 fn every_seed_keeps_its_requests_across_restarts() {

@@ -4,6 +4,7 @@ use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
 use crate::link::{CurrentRequests, RelayLimits};
+use crate::out::is_aside;
 
 /// The ability by which apps behind a gateway introduce themselves.
 pub(crate) const INTRODUCE: &str = "NApp.introduce";
@@ -203,16 +204,17 @@ impl Node {
         &mut self,
         gateway: LinkKey,
         key: LinkKey,
+        id: &MessageId,
         response: &Response,
     ) -> bool {
         let Some(link) = self.links.get_mut(key) else {
             return false;
         };
         if !link.session().introduction().is_ours(&response.parent_id) {
-            // After an ACK, `no-route` is the app's own response.
+            // The app's own `no-route` follows its ACK and comes from an outbox. A slow gateway's can follow the ACK of the replay.
             return gateway != key
                 && is_no_route(&response.outcome)
-                && link.outbound().is_unacknowledged(&response.parent_id)
+                && (is_aside(id) || link.outbound().is_unacknowledged(&response.parent_id))
                 && !link.is_unregister(&response.parent_id);
         }
         self.handle_introduction_response(gateway, key, response);
