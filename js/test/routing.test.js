@@ -177,7 +177,7 @@ test("9.2.10: segments stay within the relay window, and do not pile up behind i
   assert.deepEqual([sizes, link.waiting], [Array(7).fill(2048), 7]);
 });
 
-/** Starts a download of 8 segments through a gateway. `segments` returns those sent so far, with the offset in KiB or as a marker. */
+/** Starts a download of 8 segments through a gateway. `later` returns those sent since, each as its offset in KiB or as a marker. */
 async function download(t) {
   const { app, wire, reach, advance } = await setUp(t);
   app.stream("bulk", () => [new Uint8Array(70_000)].values());
