@@ -202,17 +202,16 @@ impl Segment {
         Payload::byte_string([&[self.flags], numbers.as_flattened(), &self.data].concat())
     }
 
-    /// Returns the segment that an event of the node carries. A marker is none.
+    /// Returns the segment that an event of the node carries.
     pub fn of(event: &Event) -> Option<Self> {
         let Event::Segment { payload, .. } = event else {
             return None;
         };
         let bytes = payload.as_byte_string().unwrap();
-        let flags = *bytes.first()?;
         let [id, credit, offset] =
             [1, 9, 17].map(|at| u64::from_be_bytes(*bytes[at..].first_chunk().unwrap()));
         Some(Self {
-            flags,
+            flags: bytes[0],
             id,
             credit,
             offset,

@@ -181,7 +181,7 @@ impl Node {
     /// An app that we have addressed needs no admission (specification, 10.2), unless its link has terms.
     pub(super) fn introducer_refused(&mut self, introduced: Introduced) {
         if let Some(admitted) = &mut self.admitted
-            && let Some((key, _)) = self.links.find(&introduced.app)
+            && let Some(key) = self.links.key(&introduced.app)
         {
             admitted.withdraw_offers(key);
             if self.is_introducing(key) && !self.has_terms(key) {

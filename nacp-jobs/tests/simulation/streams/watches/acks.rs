@@ -7,6 +7,9 @@ use nacp_link::OPEN_STREAMS;
 use nacp_proto::{Body, Message, MessageId, Signal};
 use nacp_test_support::stream_peer::Opening;
 
+use crate::streams::network::Tapped;
+use crate::streams::scenario::GATEWAY;
+
 const HEADER: usize = 25;
 
 /// The id of a stream, and the offsets at which a segment's data begins and ends.
@@ -21,16 +24,17 @@ pub(super) struct Acks {
 }
 
 impl Acks {
-    pub(super) fn note_sent(&mut self, bytes: &Bytes) {
-        let message = decode(bytes);
+    pub(super) fn note_sent(&mut self, sent: &Tapped) {
+        let message = decode(&sent.bytes);
         if let Body::Signal {
             signal: Signal::Normal(payload),
             ..
         } = &message.body
-            && let segment = payload.as_byte_string().unwrap()
-            // A marker is empty (17.4.7).
-            && !segment.is_empty()
         {
+            let segment = payload.as_byte_string().unwrap();
+            if segment.is_empty() {
+                return assert_eq!(sent.to, GATEWAY, "17.4.7 a marker is sent on a direct link");
+            }
             let [id, offset] =
                 [1, 17].map(|at| u64::from_be_bytes(*segment[at..].first_chunk().unwrap()));
             let end = offset + (segment.len() - HEADER) as u64;

@@ -166,7 +166,7 @@ impl Program for Process {
         }
         let sent = scene.env.network.tap.replace(Vec::new()).unwrap();
         for tapped in sent.iter().filter(|_| self.host.index > GATEWAY) {
-            self.server.acks.note_sent(&tapped.bytes);
+            self.server.acks.note_sent(tapped);
         }
         self.host.rest(&scene.env);
         self.check_connected(scene);
