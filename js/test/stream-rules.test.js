@@ -191,6 +191,14 @@ test("17.4.3: the limit rises to at most 16 times a round's bytes and 16 MiB, an
   assert.deepEqual([ack(8, 200, 400), ack(8, 200, 400)], [64, 256]);
 });
 
+test("17.4.3: beyond an eighth of a relayed payload, the limit only doubles", () => {
+  const { limit, ack } = measured(100);
+  limit.handleRelayed(2 * MIB);
+  assert.deepEqual([ack(64, 0, 100), ack(256, 100, 200), ack(512, 200, 300)], [256, 512, 1024]);
+  limit.handleDirect();
+  assert.equal(ack(512, 300, 400), 8192);
+});
+
 test("17.4.3: the bytes that the shortest round trip has carried do not count towards the rate", () => {
   const limit = new FlightLimit();
   const ack = (now) => (limit.handleAck({ bytes: 8 * KIB, sentAt: 0 }, now), limit.bytes / KIB);
@@ -246,6 +254,17 @@ test("17.4.7: a loss caps the limit at half of the flight, once in a round and u
   assert.deepEqual([lost(402, 502, 65), ack(64, 600, 700)], [64, 68]);
   limit.handleDisconnect();
   assert.deepEqual([ack(0, 700, 800), ack(32, 800, 900)], [34, 512]);
+});
+
+test("17.4.7: behind a gateway, an eighth of the places is left to markers, up to 8", () => {
+  const filled = (queueMaxCount, isRelayed) => {
+    const [flight, segment] = [new Flight(resolveLimits({ queueMaxCount })), { bytes: 1, size: 1 }];
+    flight.follow({ isRelayed, largestPayload: Infinity });
+    let count = 0;
+    for (; flight.hasRoom(segment, Infinity, Infinity); count++) flight.add(segment, 0);
+    return [count, flight.hasFreePlace];
+  };
+  assert.deepEqual([filled(1024, true), filled(64, true), filled(28, true), filled(1024, false)], [[248, true], [14, true], [7, false], [256, false]]);
 });
 
 test("17.4.4: a segment carries an eighth of the flight limit or the relay window, between 1 and 64 KiB", () => {

@@ -67,6 +67,11 @@ export class Sender {
     return this.#largest();
   }
 
+  /** Whether the route is a gateway, which may drop a message and forward later ones. */
+  get isRelayed() {
+    return this.#channel?.gateway !== undefined;
+  }
+
   /** The bytes that may be unacknowledged behind a gateway. A direct connection has backpressure instead. */
   get relayWindow() {
     return this.#channel?.gateway?.relayWindow ?? Infinity;

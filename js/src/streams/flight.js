@@ -7,6 +7,8 @@ import { PROTOCOL } from "../base/limits.js";
 const MAX_SEGMENT = 64 << 10;
 /** Estimated bytes of bookkeeping for one segment. */
 const SEGMENT_COST = 1024;
+/** The waits of so many markers add up to a minute. */
+const MAX_MARKERS = 8;
 
 /**
  * One unacknowledged segment: the bytes of its data, of its message, and of all data in flight once it had been sent.
@@ -20,6 +22,8 @@ export class Flight {
   #count = 0;
   #maxBytes;
   #maxCount;
+  /** The places that other segments leave to markers. Without any, nothing would reveal the loss of a full flight. */
+  #markerPlaces = 0;
 
   /** @param {import("../base/limits.js").Limits} limits */
   constructor({ queueMaxCount, queueMaxBytes, memoryMax }) {
@@ -53,7 +57,7 @@ export class Flight {
   hasRoom({ bytes, size }, freeMemory, relayWindow) {
     if (this.#count === 0) return true;
     // Without the envelopes, a first window leaves in one flight.
-    if (!this.hasFreePlace || this.#bytes + bytes > this.#limit.bytes) return false;
+    if (this.#count + 1 > this.#maxCount - this.#markerPlaces || this.#bytes + bytes > this.#limit.bytes) return false;
     return this.#size + size <= Math.min(this.#maxBytes, relayWindow) && this.allocated + size <= freeMemory / 24;
   }
 
@@ -92,6 +96,13 @@ export class Flight {
   handleLoss(ticket, now) {
     this.#limit.handleLoss(ticket, now, ticket.flight);
     this.remove(ticket);
+  }
+
+  /** @param {{ isRelayed: boolean, largestPayload: number }} route */
+  follow({ isRelayed, largestPayload }) {
+    this.#markerPlaces = isRelayed ? Math.min(Math.floor(this.#maxCount / 8), MAX_MARKERS) : 0;
+    if (isRelayed) this.#limit.handleRelayed(largestPayload);
+    else this.#limit.handleDirect();
   }
 
   handleDisconnect() {

@@ -19,6 +19,8 @@ const RECOVERY = 16;
 
 export class FlightLimit {
   bytes = FIRST_LIMIT;
+  /** The bytes that the route is known to buffer. Beyond them, the limit only doubles in a round. */
+  #buffer = Infinity;
   #shortestRoundTrip = Infinity;
   /** The bytes of the segment that took so long. */
   #shortestBytes = 0;
@@ -66,6 +68,19 @@ export class FlightLimit {
     this.bytes = Math.min(this.bytes, this.#cap);
   }
 
+  /**
+   * A gateway's largest message is at most an eighth of its memory, so at least 24 links can burst before it drops any (6.2.6).
+   * @param {number} largestPayload In bytes.
+   */
+  handleRelayed(largestPayload) {
+    this.#buffer = largestPayload / 8;
+  }
+
+  /** A direct connection has backpressure, so it loses nothing. */
+  handleDirect() {
+    this.#cap = this.#buffer = Infinity;
+  }
+
   handleDisconnect() {
     this.bytes = Math.max(Math.min(this.bytes / 2, FIRST_LIMIT), MIN_LIMIT);
     // The next connection may take a longer route.
@@ -98,6 +113,6 @@ export class FlightLimit {
     // The shortest round trip includes the time of its own segment's bytes. Counting them would overstate the rate of a short round.
     const [extraBytes, extraTime] = [bytes - Math.min(this.#shortestBytes, first.bytes), now - first.sentAt - this.#shortestRoundTrip];
     if (extraBytes === 0) return 0;
-    return Math.min(extraTime > 0 ? (extraBytes * time) / extraTime : Infinity, MAX_GAIN * bytes);
+    return Math.min(extraTime > 0 ? (extraBytes * time) / extraTime : Infinity, MAX_GAIN * bytes, Math.max(this.#buffer, 2 * bytes));
   }
 }

@@ -168,9 +168,12 @@ export class Multiplexer {
     this.#link.account.set("segments", CANCEL_COST * this.#cancels.size + this.#flight.allocated);
   }
 
+  get #largestPayload() {
+    return this.#sender.maxMessageBytes - this.#envelope;
+  }
+
   get #segmentBytes() {
-    const { relayWindow, maxMessageBytes } = this.#sender;
-    return Math.max(Math.min(this.#flight.segmentBytes(relayWindow), maxMessageBytes - this.#envelope), 1);
+    return Math.max(Math.min(this.#flight.segmentBytes(this.#sender.relayWindow), this.#largestPayload), 1);
   }
 
   /** @param {number} bytes The data of the next segment. */
@@ -180,6 +183,7 @@ export class Multiplexer {
   }
 
   #flush() {
+    this.#flight.follow({ isRelayed: this.#sender.isRelayed, largestPayload: this.#largestPayload });
     for (const id of this.#cancels) {
       if (!this.#hasRoom(0)) return;
       this.#cancels.delete(id);
@@ -213,7 +217,7 @@ export class Multiplexer {
     const { id, bytes, t } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, segment ? encodeSegment(segment) : NO_DATA);
     const ticket = this.#flight.add({ bytes: segment?.data.length ?? 0, size: bytes.length }, performance.now());
     this.#inFlight.add(id);
-    const isRelayed = this.#sender.relayWindow < Infinity;
+    const { isRelayed } = this.#sender;
     if (isRelayed) this.#marker.handleSent();
     this.#account();
     /** @param {string} [reason] */

@@ -32,6 +32,7 @@ export class Server {
 export class ServerLink {
   state = "online";
   maxMessageBytes = Infinity;
+  isRelayed = false;
   relayWindow = Infinity;
   /** The segments that the peer has not received. */
   sent = [];

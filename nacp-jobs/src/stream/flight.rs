@@ -13,6 +13,8 @@ use crate::io::Outstanding;
 
 /// With its envelope, it fits a receive buffer of 64 KiB.
 pub(super) const MAX_SEGMENT: u64 = 63 << 10;
+/// The waits of so many markers add up to a minute.
+const MAX_MARKERS: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Flight {
@@ -28,17 +30,6 @@ pub(super) struct InFlight {
     pub(super) sent_at: Instant,
     /// The bytes that were in flight then, with its own.
     flight: u64,
-}
-
-impl InFlight {
-    pub(super) const fn new(content: Content, message: Outstanding, sent_at: Instant) -> Self {
-        Self {
-            content,
-            message,
-            sent_at,
-            flight: 0,
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -59,6 +50,14 @@ impl Content {
     }
 }
 
+/// Returns the places that other segments leave to markers. Without any, nothing would reveal the loss of a full flight.
+fn marker_places(limits: &SegmentLimits) -> usize {
+    match limits.is_relayed {
+        true => (limits.count / 8).min(MAX_MARKERS),
+        false => 0,
+    }
+}
+
 impl Flight {
     /// Returns how many bytes of data the next segment may have, or `None` if it must wait.
     pub(super) fn admit(&self, limits: &SegmentLimits) -> Option<usize> {
@@ -69,7 +68,8 @@ impl Flight {
         let len = (self.limit.bytes() / limits.count.clamp(1, 8) as u64)
             .min(fitting)
             .clamp(1, MAX_SEGMENT);
-        let fits = self.segments.len() < limits.count && self.bytes + len <= self.max_bytes(limits);
+        let places = limits.count - marker_places(limits);
+        let fits = self.segments.len() < places && self.bytes + len <= self.max_bytes(limits);
         (fits || self.segments.is_empty()).then_some(len as usize)
     }
 
@@ -87,34 +87,37 @@ impl Flight {
         self.segments.len()
     }
 
-    pub(super) fn push(&mut self, mut segment: InFlight) {
-        self.bytes += segment.content.len() as u64;
-        segment.flight = self.bytes;
+    pub(super) fn push(&mut self, now: Instant, content: Content, message: Outstanding) {
+        self.bytes += content.len() as u64;
         // A link with one watch needs only two slots: for its first segment, and for a value.
         if self.segments.len() < 2 {
             self.segments.reserve_exact(1);
         }
-        self.segments.push_back(segment);
+        self.segments.push_back(InFlight {
+            content,
+            message,
+            sent_at: now,
+            flight: self.bytes,
+        });
     }
 
     fn index_of(&self, token: Token) -> Option<usize> {
         self.segments.iter().position(|it| it.message.1 == token)
     }
 
-    /// Takes the oldest segment as lost, if it precedes the one that has been acknowledged.
-    pub(super) fn pop_overtaken(&mut self, now: Instant, acknowledged: Token) -> Option<InFlight> {
-        self.index_of(acknowledged).filter(|index| *index > 0)?;
-        let lost = self.remove_at(0)?;
-        self.limit.handle_loss(lost.sent_at, now, lost.flight);
-        Some(lost)
+    /// Takes the segments that precede an acknowledged one as lost.
+    pub(super) fn take_overtaken(&mut self, now: Instant, acknowledged: Token) -> Vec<InFlight> {
+        let count = self.index_of(acknowledged).unwrap_or(0);
+        let lost = Vec::from_iter(self.segments.drain(..count));
+        for segment in &lost {
+            self.bytes -= segment.content.len() as u64;
+            self.limit.handle_loss(segment.sent_at, now, segment.flight);
+        }
+        lost
     }
 
     pub(super) fn remove(&mut self, token: Token) -> Option<InFlight> {
-        self.remove_at(self.index_of(token)?)
-    }
-
-    fn remove_at(&mut self, index: usize) -> Option<InFlight> {
-        let segment = self.segments.remove(index)?;
+        let segment = self.segments.remove(self.index_of(token)?)?;
         self.bytes -= segment.content.len() as u64;
         Some(segment)
     }
@@ -128,8 +131,12 @@ impl Flight {
         self.limit.handle_ack(ack, self.bytes);
     }
 
-    pub(super) const fn forget_losses(&mut self) {
-        self.limit.forget_losses();
+    pub(super) const fn follow(&mut self, limits: &SegmentLimits) {
+        if limits.is_relayed {
+            self.limit.handle_relayed(limits.payload_bytes);
+        } else {
+            self.limit.handle_direct();
+        }
     }
 
     /// Starts afresh for the next connection, and returns the segments of the last.

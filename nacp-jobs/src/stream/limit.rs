@@ -26,6 +26,8 @@ pub(super) struct Limit {
     path: Option<Path>,
     /// `None` until the route has lost a segment.
     cap: Option<Cap>,
+    /// The bytes that the route is known to buffer. Beyond them, the limit only doubles in a round.
+    buffer: u64,
 }
 
 /// A gateway's buffer can overflow before any delay shows, so the rate alone would overflow it in every round.
@@ -75,6 +77,7 @@ impl Default for Limit {
             bytes: FIRST,
             path: None,
             cap: None,
+            buffer: MAX,
         }
     }
 }
@@ -92,7 +95,10 @@ impl Limit {
         let allowed = if self.bytes < SMALL { relaxed } else { target };
         if ack.sample().round_trip <= allowed || path.is_starting(now) {
             let small = path.carried(now, relaxed).min(SMALL);
-            self.bytes = path.carried(now, target).clamp(small.max(self.bytes), MAX);
+            let carried = path.carried(now, target).clamp(small, MAX);
+            let measured = path.round_bytes;
+            let most = self.buffer.clamp(2 * measured, GAIN * measured);
+            self.bytes = self.bytes.max(carried.min(most));
         } else if self.bytes > MIN {
             // An unused part would keep a long queue for more rounds. At every ACK, this would stop all sending.
             if begins_round && ack.bytes > 0 {
@@ -119,8 +125,14 @@ impl Limit {
         }
     }
 
-    pub(super) const fn forget_losses(&mut self) {
-        self.cap = None;
+    /// A gateway's largest message is at most an eighth of its memory, so at least 24 links can burst before it drops any (6.2.6).
+    pub(super) const fn handle_relayed(&mut self, largest_payload: u64) {
+        self.buffer = largest_payload / 8;
+    }
+
+    /// A direct connection has backpressure, so it loses nothing.
+    pub(super) const fn handle_direct(&mut self) {
+        (self.cap, self.buffer) = (None, MAX);
     }
 
     /// The next connection may take another path.
@@ -184,7 +196,7 @@ impl Path {
         }
         let carried = (u128::from(bytes) * within.as_nanos()).checked_div(busy.as_nanos());
         let carried = carried.and_then(|it| it.try_into().ok());
-        carried.unwrap_or(u64::MAX).min(GAIN * self.round_bytes)
+        carried.unwrap_or(u64::MAX)
     }
 }
 
@@ -251,6 +263,17 @@ mod tests {
         let limits =
             [(100, 64), (200, 1024), (300, 8192)].map(|(at, kib)| link.burst(at, kib, 100, 100));
         assert_eq!(limits, [1024, 16_384, 16_384]);
+    }
+
+    #[test]
+    fn beyond_an_eighth_of_a_relayed_payload_the_limit_only_doubles() {
+        let mut link = Link::measured();
+        link.0.handle_relayed(2048 * KIB);
+        let limits =
+            [(100, 64), (200, 256), (300, 512)].map(|(at, kib)| link.burst(at, kib, 100, 100));
+        assert_eq!(limits, [256, 512, 1024]);
+        link.0.handle_direct();
+        assert_eq!(link.burst(400, 512, 100, 100), 8192);
     }
 
     #[test]

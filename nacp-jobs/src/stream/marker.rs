@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use nacp_proto::{AppId, Payload};
 
-use super::flight::{Content, InFlight};
-use crate::io::{Alarm, Io, Purpose, Timer};
+use super::flight::InFlight;
+use crate::io::{Alarm, Io, Outstanding, Purpose, Timer};
 
 /// The wait for the first ACK after an idle time. It is long, because one value for many watchers queues up at their server.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
@@ -50,10 +50,10 @@ impl Marker {
     }
 
     /// Returns `None` if the link has no room for it.
-    pub(super) fn send(io: &mut Io, app: &AppId) -> Option<InFlight> {
-        let sent = io.send(Purpose::Segment(app.clone()), |node, now, token| {
+    pub(super) fn send(io: &mut Io, app: &AppId) -> Option<Outstanding> {
+        io.send(Purpose::Segment(app.clone()), |node, now, token| {
             node.send_segment(now, app, Payload::byte_string(Vec::new()), true, token)
-        });
-        Some(InFlight::new(Content::Marker, sent.ok()?, io.now))
+        })
+        .ok()
     }
 }

@@ -10,7 +10,7 @@ use nacp_proto::{AppId, Charge, Compact, Payload};
 use super::api::StreamFailure;
 use super::budget::MemoryMax;
 use super::entry::Role;
-use super::flight::{Content, Flight, InFlight};
+use super::flight::{Content, Flight};
 use super::marker::Marker;
 use super::pace::Pace;
 use super::segment::{Header, Side};
@@ -93,14 +93,14 @@ impl Route {
         }
     }
 
-    fn handle_sent(&mut self, entries: &mut Entries, segment: InFlight) {
-        if let Content::Span(owner, _) = segment.content
+    /// Sends a stream that has more to the back of the line.
+    fn end_turn(&mut self, entries: &mut Entries, content: &Content) {
+        if let Content::Span(owner, _) = *content
             && let Some(entry) = entries.change(owner)
         {
             entry.has_turn = entry.pair.has_segment();
             self.turns.extend(entry.has_turn.then_some(owner));
         }
-        self.flight.push(segment);
     }
 
     fn handle_lost(&mut self, entries: &mut Entries, content: Content) {
@@ -117,8 +117,8 @@ impl Route {
 
     /// Notes the present route. A direct connection replaces a gateway without the link going offline.
     fn follow(&mut self, io: &mut Io, app: &AppId, limits: &SegmentLimits) {
+        self.flight.follow(limits);
         if std::mem::replace(&mut self.is_relayed, limits.is_relayed) && !limits.is_relayed {
-            self.flight.forget_losses();
             self.marker.stop(io, app);
         }
     }
@@ -131,7 +131,7 @@ impl Route {
         app: &AppId,
         acknowledged: Token,
     ) {
-        while let Some(lost) = self.flight.pop_overtaken(io.now, acknowledged) {
+        for lost in self.flight.take_overtaken(io.now, acknowledged) {
             let (id, token) = lost.message;
             io.take(token);
             io.node.withdraw_segment(io.now, app, &id);
@@ -168,7 +168,8 @@ impl Streams {
             });
             let refused = match sent {
                 Ok(message) => {
-                    route.handle_sent(&mut self.entries, InFlight::new(content, message, io.now));
+                    route.end_turn(&mut self.entries, &content);
+                    route.flight.push(io.now, content, message);
                     if route.is_relayed {
                         route.marker.handle_sent(io, app);
                     }
@@ -295,7 +296,7 @@ impl Streams {
         if route.flight.len() < limits.count
             && let Some(marker) = Marker::send(io, app)
         {
-            route.flight.push(marker);
+            route.flight.push(io.now, Content::Marker, marker);
             route.account(&io.node, app);
         }
     }

@@ -27,6 +27,8 @@ pub(super) struct Network {
     pub(super) tap: Option<Vec<Tapped>>,
     /// The bytes per millisecond from the gateway to each app. A first burst passes at once, so the path seems fast.
     pub(super) slow_readers: Option<u64>,
+    /// The bytes that the gateway buffers for them beyond [`RELAY_BUFFER`].
+    pub(super) spare_memory: u64,
     /// When other senders fill the gateway's buffer for them.
     pub(super) full_during: Range<u64>,
     /// The bytes that the gateway could not buffer for them.
@@ -101,8 +103,8 @@ impl Env {
             bytes.len() as u64,
         );
         let is_ack = matches!(Message::decode(bytes), Ok(Decoded::Message(it)) if matches!(it.body, Body::Ack { .. }));
-        let is_full =
-            waiting > SOCKET_BUFFER + RELAY_BUFFER || self.network.full_during.contains(&self.at);
+        let room = SOCKET_BUFFER + RELAY_BUFFER + self.network.spare_memory;
+        let is_full = waiting > room || self.network.full_during.contains(&self.at);
         if is_full && !is_ack {
             self.network.dropped += len;
             return false;

@@ -7,7 +7,7 @@ use crate::rng::Rng;
 pub(super) const NAMES: [&str; 6] = ["a", "b", "c", "gateway", "s1", "s2"];
 pub(super) const GATEWAY: usize = 3;
 /// The apps have connected by then.
-const START: u64 = 500;
+pub(super) const START: u64 = 500;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Setup {
@@ -204,6 +204,20 @@ impl Setup {
 }
 
 impl Plan {
+    /// A job with both streams between the first two apps, which starts once they have connected and succeeds.
+    pub(super) const fn duplex(caller: usize) -> Self {
+        Self {
+            at: START,
+            caller,
+            worker: Some(1 - caller),
+            handler: Handler::Duplex,
+            is_plain: false,
+            timeout: None,
+            returns: Returns::Last,
+            error: None,
+        }
+    }
+
     pub(super) fn new(rng: &mut Rng, setup: &Setup) -> Self {
         let (caller, handler) = (rng.index(setup.apps), rng.pick(&Handler::ALL));
         // Parts are ordinary requests, which the other policies may evict.
@@ -240,6 +254,18 @@ impl Handler {
 }
 
 impl Script {
+    /// Equal items, all of which are written and read at once.
+    pub(super) fn even(items: usize, size: usize) -> Self {
+        Self {
+            sizes: vec![size; items],
+            write_time: 0,
+            read_time: 0,
+            ending: Ending::Close,
+            stalls_at: None,
+            leaves_at: None,
+        }
+    }
+
     pub(super) fn new(rng: &mut Rng, setup: &Setup, plan: &Plan) -> Self {
         let (count, scale) = (rng.pick(&[0, 1, 3, 8, 16]), setup.window.min(30_000));
         let size = |rng: &mut Rng| match rng.index(24) {

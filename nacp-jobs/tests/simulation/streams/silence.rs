@@ -2,7 +2,7 @@
 
 use super::host::Input;
 use super::record::Record;
-use super::scenario::{Ending, Fault, Handler, Plan, Returns, Script, Setup};
+use super::scenario::{Fault, Plan, Script, Setup};
 use super::world::World;
 use crate::rng::Rng;
 
@@ -11,12 +11,8 @@ const LIMIT: u64 = 2500 + 5000 + 50;
 
 fn script(items: usize) -> Script {
     Script {
-        sizes: vec![1; items],
         write_time: 50,
-        read_time: 0,
-        ending: Ending::Close,
-        stalls_at: None,
-        leaves_at: None,
+        ..Script::even(items, 1)
     }
 }
 
@@ -27,16 +23,7 @@ fn both_sides_notice_silence_during_a_transfer() {
         let mut setup = Setup::new(&mut rng);
         (setup.apps, setup.jobs, setup.mishaps, setup.ends_links) = (2, 0, None, true);
         let (mut job, caller) = (Record::new(&mut rng, &setup), rng.index(2));
-        job.plan = Plan {
-            at: 500,
-            caller,
-            worker: Some(1 - caller),
-            handler: Handler::Duplex,
-            is_plain: false,
-            timeout: None,
-            returns: Returns::Last,
-            error: None,
-        };
+        job.plan = Plan::duplex(caller);
         [job.input.script, job.output.script] =
             rng.pick(&[[0, 200], [200, 0], [200, 200]]).map(script);
         let (at, frozen) = (rng.range(2000..=4000), rng.index(2));
