@@ -177,6 +177,20 @@ test("9.2.10: segments stay within the relay window, and do not pile up behind i
   assert.deepEqual([sizes, link.waiting], [Array(7).fill(2048), 7]);
 });
 
+for (const [maxMessageBytes, kib] of [[128 << 10, 128], [16 << 20, 1024]]) {
+  test(`17.4.3: a stream's second flight has ${kib} KiB behind a gateway that accepts ${maxMessageBytes} bytes`, async (t) => {
+    const { app, wire, reach, advance } = await setUp(t, {}, ["gateway"], { maxMessageBytes });
+    app.stream("bulk", () => [new Uint8Array(2 << 20)].values());
+    await reach();
+    request(wire, "NApp.stream", [{ name: "bulk", id: 1, credit: 4 << 20 }, {}], { kind: "event" });
+    await advance(1);
+    const sent = () => wire.heard.filter(({ meta }) => meta.parentId === SEGMENT);
+    for (const { id } of sent()) ack(wire, id);
+    await advance(1);
+    assert.equal(sent().slice(8).reduce((sum, { payload }) => sum + parseSegment(payload).data.length, 0), kib << 10);
+  });
+}
+
 /** Starts a download of 8 segments through a gateway. `later` returns those sent since, each as its offset in KiB or as a marker. */
 async function download(t) {
   const { app, wire, reach, advance } = await setUp(t);

@@ -125,7 +125,7 @@ impl Limit {
         }
     }
 
-    /// A gateway's largest message is at most an eighth of its memory, so at least 24 links can burst before it drops any (6.2.6).
+    /// A gateway's largest message is at most an eighth of its memory, so a burst takes at most 1/64. It drops beyond 3/8 (6.2.6).
     pub(super) const fn handle_relayed(&mut self, largest_payload: u64) {
         self.buffer = largest_payload / 8;
     }

@@ -208,6 +208,7 @@ impl Segment {
             return None;
         };
         let bytes = payload.as_byte_string().unwrap();
+        assert!(!bytes.is_empty(), "17.4.7 a marker on a direct link");
         let [id, credit, offset] =
             [1, 9, 17].map(|at| u64::from_be_bytes(*bytes[at..].first_chunk().unwrap()));
         Some(Self {

@@ -65,7 +65,10 @@ fn link_config(env: &Env, index: usize) -> Config {
         } else {
             64 << 20
         };
-        return config.is_gateway(true).relay_max_bytes(buffer);
+        return config
+            .is_gateway(true)
+            .relay_max_bytes(buffer)
+            .max_message_bytes(setup.gateway_max_message);
     }
     let events = Handler::ALL.map(|handler| Entry {
         name: handler.name().into(),

@@ -10,16 +10,17 @@ use crate::rng::Rng;
 
 const ITEM: usize = 30_000;
 /// A largest message that is no sign of a small gateway.
-const LARGE: usize = 16 << 20;
+const LARGE: u64 = 16 << 20;
 
 /// Prepares an upload or a download to a reader that takes `rate` bytes per millisecond.
-fn transfer(mut rng: Rng, items: usize, rate: u64, max_message: usize) -> World {
+fn transfer(mut rng: Rng, items: usize, rate: u64, max_message: u64) -> World {
     let mut setup = Setup::new(&mut rng);
     (setup.apps, setup.jobs, setup.has_gateway) = (2, 0, true);
     (setup.mishaps, setup.ends_links) = (None, false);
     (setup.overflow, setup.bandwidth) = (OverflowPolicy::EvictOffline, u64::MAX);
     (setup.max_count, setup.max_bytes, setup.memory_max) = (1024, 1 << 30, 1 << 30);
-    (setup.max_item, setup.window) = (max_message, 8 << 20);
+    (setup.max_item, setup.window) = (LARGE as usize, 8 << 20);
+    setup.gateway_max_message = max_message;
     let mut job = Record::new(&mut rng, &setup);
     job.plan = Plan::duplex(0);
     let counts = rng.pick(&[[0, items], [items, 0]]);
@@ -93,5 +94,7 @@ fn a_stream_of_small_items_continues_after_a_flight_of_the_most_segments_is_lost
         }
         world.env.network.full_during = START + 500..START + 2000;
         run_online(&mut world, seed);
+        // Each of the 248 segments has a header of 25 bytes.
+        assert!(world.env.network.dropped > 248 * 25, "seed {seed}");
     }
 }

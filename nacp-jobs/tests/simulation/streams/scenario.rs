@@ -33,6 +33,7 @@ pub(super) struct Setup {
     pub(super) has_shortages: bool,
     /// Whether the gateway announces a relay window below the largest item.
     pub(super) has_small_gateway: bool,
+    pub(super) gateway_max_message: u64,
 }
 
 #[derive(Debug)]
@@ -136,6 +137,7 @@ impl Setup {
             ends_links: rng.one_in(4),
             has_shortages: false,
             has_small_gateway: false,
+            gateway_max_message: 1 << 30,
         }
     }
 
