@@ -18,6 +18,7 @@ pub(crate) struct Flusher {
     unsent: usize,
     /// When the first of them was left to the flush task.
     since: Option<Instant>,
+    batch: u8,
     due: Option<Instant>,
     /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint. If tokio
     /// resumed that task before the ready ones, writes would only be smaller.
@@ -37,6 +38,7 @@ impl Flusher {
         match self.unsent {
             1 => {
                 self.since = Some(now);
+                self.batch = self.batch.wrapping_add(1);
                 Unsent::First
             }
             2..=MAX_UNSENT => Unsent::More,
@@ -47,6 +49,11 @@ impl Flusher {
     /// Returns whether the flush task is about to run anyway.
     pub(crate) const fn has_unsent(&self) -> bool {
         self.unsent > 0
+    }
+
+    /// Returns a number that tells the unsent events from those of the flushes before.
+    pub(crate) const fn batch(&self) -> u8 {
+        self.batch
     }
 
     /// Returns whether neither task has run in time.

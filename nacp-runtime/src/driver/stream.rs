@@ -14,6 +14,7 @@ use bytes::Bytes;
 use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner, Written};
 use nacp_proto::Payload;
 
+use super::backstop::Turn;
 use super::{Call, Driver, Flush, Invocation};
 use crate::budget::poll_cooperate;
 use crate::clock::now;
@@ -30,8 +31,9 @@ pub struct StreamWriter {
     /// Whether the next item can be written without a poll of the endpoint, and also without one of the backstop.
     has_room: bool,
     is_ready: bool,
-    /// For the next item. See [`Backstop::poll_turn`](super::Backstop::poll_turn).
-    yields_until: Option<usize>,
+    turn: Turn,
+    /// The last flush that one of its items has joined.
+    batch: u8,
     must_close: bool,
     is_closed: bool,
 }
@@ -101,7 +103,8 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
         end: end.clone(),
         has_room: false,
         is_ready: false,
-        yields_until: None,
+        turn: Turn::default(),
+        batch: 0,
         must_close: false,
         is_closed: false,
     };
@@ -169,14 +172,14 @@ impl StreamWriter {
 
     #[inline(never)]
     fn poll_unready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        let backstop = &self.end.driver.backstop;
-        ready!(backstop.poll_turn(cx, &mut self.yields_until));
+        ready!(self.end.driver.backstop.poll_turn(cx, &mut self.turn));
         if self.has_room {
             ready!(self.end.poll_turn(cx));
         } else {
             ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
         }
-        (self.is_ready, self.yields_until) = (true, None);
+        self.is_ready = true;
+        self.turn.end();
         Poll::Ready(Ok(()))
     }
 
@@ -216,6 +219,9 @@ impl StreamWriter {
             // If this item has to be sent by the backstop, the next must yield.
             self.is_ready = false;
             driver.unlock(state, now(), Flush::Later);
+        } else if self.batch != state.flusher.batch() {
+            // The same holds for the first item that joins another stream's flush.
+            (self.batch, self.is_ready) = (state.flusher.batch(), false);
         }
         Ok(())
     }
