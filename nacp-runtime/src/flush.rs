@@ -51,7 +51,7 @@ impl Flusher {
         self.unsent > 0
     }
 
-    /// Returns a number that tells the unsent events from those of the flushes before.
+    /// Returns the sequence number of the unsent batch. It wraps around.
     pub(crate) const fn batch(&self) -> u8 {
         self.batch
     }
