@@ -23,8 +23,8 @@ async fn a_crowd_on_a_slow_line_waits_for_places_instead_of_evicting_itself() {
     let (address, line) = wire.line_to("here");
     line.slow(2000);
     // The server's first second would not suffice for these.
-    for _ in 0..2400 {
-        agents.push(start(&wire, "agent/*").await);
+    for n in 0..2400 {
+        agents.push(start(&wire, &format!("agent-{n}")).await);
     }
     let connect = |agent: &NApp| agent.connect(format!("server@{address}")).into_future();
     let outcomes = join_all(agents.iter().map(connect)).await;

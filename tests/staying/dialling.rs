@@ -140,8 +140,8 @@ async fn it_outlasts_a_late_start_and_deploys_until_a_disconnect() {
 async fn a_crowd_returns_within_the_longest_redial() {
     let (site, mut agents) = (Site::default(), Vec::new());
     let server = site.server().await;
-    for _ in 0..200 {
-        let agent = site.app("agent/*").start().await.unwrap();
+    for n in 0..200 {
+        let agent = site.app(&format!("agent-{n}")).start().await.unwrap();
         agent.connect(TARGET).forever().unwrap();
         online(&agent).await;
         agents.push(agent);
