@@ -6,8 +6,6 @@ export NACP_CACHE=${NACP_CACHE:-$PWD/target}
 tools=$NACP_CACHE/tools
 # Debian installs nats-server in /usr/sbin.
 export PATH=$PATH:$tools/bin:/usr/sbin
-# rustc allocates with jemalloc, and takes about 5 % less CPU time with huge pages.
-export MALLOC_CONF=${MALLOC_CONF:-thp:always,metadata_thp:always}
 
 run() {
     echo "+ $*" >&2
