@@ -43,7 +43,7 @@ const BLOCKED_TIMEOUT: Duration = Duration::from_millis(700);
 const UNOBSERVED_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// How long a graceful shutdown may take after SIGTERM.
-const GRACE: Duration = Duration::from_millis(500);
+pub(crate) const GRACE: Duration = Duration::from_millis(500);
 
 /// Signals this close together are one request: `timeout`, for example, signals its child and then its process group.
 const DUPLICATE: Duration = Duration::from_millis(50);
@@ -127,6 +127,18 @@ impl Interrupt {
             biased;
             () = self.times(1) => Err(Failure::interrupted(stage).into()),
             result = work => result,
+        }
+    }
+
+    /// Returns the output of a step of a shutdown, or `None` after `limit` of running time or a second interrupt.
+    pub(crate) async fn limit<T>(
+        &self,
+        limit: Duration,
+        step: impl Future<Output = T>,
+    ) -> Option<T> {
+        tokio::select! {
+            output = timeout(limit, step) => output,
+            () = self.times(2) => None,
         }
     }
 

@@ -19,7 +19,6 @@ use crate::error::failure::Failure;
 use crate::escape::{escaped, harmless};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Notes;
-use crate::ui::running_time;
 use crate::value::Json;
 use progress::Progress;
 
@@ -156,10 +155,7 @@ impl Pipe<'_> {
             Some(_) if self.interrupt.is_of_system() => ABORT_TIMEOUT,
             Some(_) => ABORT_DELIVERY,
         };
-        let is_delivered = tokio::select! {
-            sent = running_time::timeout(limit, job.abort()) => sent == Some(Ok(())),
-            () = self.interrupt.times(2) => false,
-        };
+        let is_delivered = self.interrupt.limit(limit, job.abort()).await == Some(Ok(()));
         if !is_delivered {
             self.progress.note(
                 "the abort is unconfirmed; the job ends at the latest when the app drops the link",

@@ -403,10 +403,7 @@ impl Session {
 
 /// Ends a node politely, unless the user is in a hurry.
 pub(crate) async fn part(node: &NApp, interrupt: &Interrupt) {
-    tokio::select! {
-        _ = running_time::timeout(PARTING, node.terminate()) => {}
-        () = interrupt.times(2) => {}
-    }
+    interrupt.limit(PARTING, node.terminate()).await;
     node.terminate_now();
 }
 

@@ -6,11 +6,10 @@ use super::{Trouble, abilities};
 use crate::client::dial::part;
 use crate::client::target::Target;
 use crate::error::failure::Failure;
-use crate::ui::interrupt::Interrupt;
-use crate::ui::running_time;
+use crate::ui::interrupt::{GRACE, Interrupt};
 
-/// How long running calls and jobs may take at a shutdown. The unregister needs the rest of the half second after SIGTERM.
-const DRAIN: Duration = Duration::from_millis(250);
+/// How long running calls and jobs may take at a shutdown. The unregister needs the rest of the time after SIGTERM.
+const DRAIN: Duration = GRACE.checked_div(2).unwrap();
 
 /// The app that `serve` runs.
 #[derive(Debug)]
@@ -55,10 +54,7 @@ impl Friend {
 
     /// Drains and then unregisters at everybody, unless the user is in a hurry.
     pub(crate) async fn close(self, interrupt: &Interrupt) {
-        tokio::select! {
-            _ = running_time::timeout(DRAIN, self.node.drain(Duration::MAX)) => {}
-            () = interrupt.times(2) => {}
-        }
+        interrupt.limit(DRAIN, self.node.drain(Duration::MAX)).await;
         part(&self.node, interrupt).await;
     }
 }
