@@ -22,6 +22,7 @@ import { Router } from "./src/routing/router.js";
 import { checkProxy, dial, listen } from "./src/transport/sockets.js";
 import { Deadline, MAX_TIMER, Sleeper } from "./src/base/timer.js";
 import { rejectCooperatively } from "./src/base/turn.js";
+import { tagOf } from "./src/wire/ids.js";
 import { fits } from "./src/wire/validation.js";
 
 export { Tagged } from "./src/wire/cbor.js";
@@ -242,7 +243,8 @@ export class NApp {
 
   message(type, to, meta, payload) {
     const [, a, b, c, d, e] = /(.{8})(.{4}).(.{3})(.{4})(.{12})/.exec(this.random(16));
-    const id = `${a}-${b}-8${c}-a${d.slice(1)}-${e}`;
+    const end = type === "ack" || type === "response" ? e.slice(0, 4) + tagOf(this.#instance) : e;
+    const id = `${a}-${b}-8${c}-a${d.slice(1)}-${end}`;
     const v = { major: 2, minor: 1 };
     return { v, type, id, from: this.app, to, t: this.clock.now(), payload, meta };
   }

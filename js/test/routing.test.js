@@ -582,19 +582,45 @@ for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 26], [800, 0]]) {
   });
 }
 
-for (const [dated, state] of [[4, "offline"], [5, "online"]]) {
-  test(`9.2.13: with \`since\` 5, a link whose request has only an ACK dated ${dated} is ${state} after its timeout`, async (t) => {
-    const { wire, reach, advance } = await setUp(t);
-    const link = await reach(native("1", { since: 5 }));
+const tagged = (tag) => `00000000-0000-8000-8000-0000${tag}`;
+
+for (const [responder, sender, counts] of [["12345678", "12345678", true], ["12345678", "87654321", false], ["00000000", "87654321", true]]) {
+  const title = `tagged ${sender} ${counts ? "counts" : "is ignored"} if instance 12345678 has answered with the tag ${responder}`;
+  const request = async (t) => {
+    const { app, wire, advance } = await setUp(t);
+    const reaching = app.reach("peer");
+    const payload = native("1", { instance: "12345678".repeat(4) });
+    wire.say("response", { id: tagged(responder).replace("0", "1"), meta: { parentId: introductions(wire)[0].id, isOk: true }, payload });
+    const link = await reaching;
     await advance(1);
     for (const heartbeat of requestsTo(wire, "NApp.heartbeat")) wire.answer(heartbeat);
-    watch(link.request("work"));
+    const call = watch(link.request("work"));
     await settled();
-    wire.say("ack", { t: dated, meta: { parentId: requestsTo(wire, "work")[0].id } });
+    return { wire, link, call, advance, parentId: requestsTo(wire, "work")[0].id };
+  };
+
+  test(`9.2.14: an ACK ${title}`, async (t) => {
+    const { wire, link, advance, parentId } = await request(t);
+    wire.say("ack", { id: tagged(sender), meta: { parentId } });
     await advance(10_001);
-    assert.equal(link.state, state);
+    assert.equal(link.state, counts ? "online" : "offline");
+  });
+
+  test(`9.2.14: a refusal ${title}`, async (t) => {
+    const { wire, call, parentId } = await request(t);
+    wire.say("response", { id: tagged(sender), meta: { parentId, isOk: false, whyNotOk: "processor-rejected" } });
+    await settled();
+    assert.equal(call.state, counts ? "processor-rejected" : "pending");
   });
 }
+
+test("9.2.14: ACKs and responses end with the start of the instance", async (t) => {
+  const { wire, reach } = await setUp(t);
+  await reach();
+  const { id, payload } = await responseTo(wire, request(wire, "NApp.introduce", native("1")));
+  const ends = [id, ofType(wire, "ack").at(-1).id].map((it) => it.slice(-8));
+  assert.deepEqual(ends, Array(2).fill(payload.instance.slice(0, 8)));
+});
 
 const LISTED = native("1", { since: 1, open: ["1"], until: 3 });
 for (const [rule, responses, expected] of [

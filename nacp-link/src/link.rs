@@ -36,7 +36,7 @@ pub(crate) use outbound::{Submission, Unread};
 pub(crate) use segments::SEGMENT;
 pub use segments::SegmentLimits;
 pub(crate) use send::{signal_body, subscribe_body};
-pub(crate) use session::{CurrentRequests, Stamp};
+pub(crate) use session::{CurrentMessages, Stamp};
 pub(crate) use state::{RelayLimits, Route};
 
 use std::hint::cold_path;

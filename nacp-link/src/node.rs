@@ -119,7 +119,7 @@ impl Node {
             evicted: EvictedLinks::default(),
             watchers: Watchers::new(config.memory_limit()),
             fabric: fabric.map(Box::new),
-            instance: out.instance(),
+            instance: out.begin_instance(),
             config: Arc::new(config),
             out,
             peers: SlotMap::with_key(),

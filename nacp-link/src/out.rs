@@ -5,7 +5,7 @@ mod messages;
 mod reports;
 mod settlement;
 
-pub(crate) use messages::{NO_PLACE, is_aside, read};
+pub(crate) use messages::{NO_PLACE, Tag, is_aside, read};
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -34,6 +34,7 @@ pub(crate) struct Out {
     /// The time of the input or command that is handled.
     now: Instant,
     random: ChaCha8Rng,
+    tag: Tag,
     /// The wall clock at an instant, in milliseconds since 1970.
     epoch: (Instant, f64),
     /// The wall clock at `now`, and when it next changes.
@@ -81,6 +82,7 @@ impl Out {
             heartbeat: heartbeat.unwrap_or_default(),
             now: epoch.0,
             random: ChaCha8Rng::from_seed(seed),
+            tag: Tag::default(),
             epoch: (epoch.0, epoch.1.round()),
             unix_ms: epoch.1.round(),
             next_ms: epoch.0,

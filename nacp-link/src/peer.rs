@@ -350,12 +350,15 @@ impl Peer {
     /// Sends a message in the bulk lane, where it overtakes nothing.
     pub(crate) fn send_bulk(&mut self, to: &AppId, body: Body, out: &mut Out) -> MessageId {
         let id = out.id();
-        let message = out.message(id.clone(), to, body);
-        out.outbound(Some(self.id), &message);
-        out.totals.sent(Some(message.message_type()));
-        let encoded = out.encode(&message);
-        self.submit(encoded, Submitter::Node, out);
+        self.send_bulk_message(&out.message(id.clone(), to, body), out);
         id
+    }
+
+    pub(crate) fn send_bulk_message(&mut self, message: &Message, out: &mut Out) {
+        out.outbound(Some(self.id), message);
+        out.totals.sent(Some(message.message_type()));
+        let encoded = out.encode(message);
+        self.submit(encoded, Submitter::Node, out);
     }
 
     /// Sends an encoded message in the bulk lane.

@@ -1,8 +1,10 @@
 // @ts-check
-// Tells an app's current requests from late copies of those that have ended, and may have moved (specification, rule 9.2.13).
+// Tells an app's current messages from late ones: copies of requests that may have moved, and the ACKs and responses of another
+// instance (specification, rules 9.2.13 and 9.2.14).
 
 import { encode } from "../wire/cbor.js";
 import { PROTOCOL } from "../base/limits.js";
+import { RECEIPT, isNativeId, isUnqueuedId, tagOf } from "../wire/ids.js";
 import { parseOpenRequests } from "../wire/validation.js";
 
 /** The peer keeps the list for the whole session. */
@@ -26,27 +28,39 @@ export function describeRequests(payload, requests, now, maxBytes) {
 }
 
 /** What the peer's responses to introductions have said. Each stays true for the rest of its session. */
-export class CurrentRequests {
+export class CurrentMessages {
   #since = -Infinity;
   #until = -Infinity;
   /** @type {string[]} */
   #open = [];
+  /** @type {string | undefined} Absent if the peer does not tag its ids. */
+  #tag;
 
   /** An upper bound, since a character can take two bytes. */
   get bytes() {
     return this.#open.length * 2 * PROTOCOL.maxIdBytes;
   }
 
-  /** @param {{ since?: unknown }} payload */
-  read(payload) {
+  /**
+   * @param {string} id Of the response.
+   * @param {{ instance?: string, since?: unknown }} payload
+   */
+  read(id, payload) {
+    const tag = payload.instance && tagOf(payload.instance);
+    this.#tag = tag && id.endsWith(tag) ? tag : undefined;
     if (Number.isFinite(payload.since)) this.#since = Math.max(this.#since, Number(payload.since));
     const listed = parseOpenRequests(payload);
     if (listed && listed.open.length <= MAX_OPEN && listed.until > this.#until) [this.#open, this.#until] = [listed.open, listed.until];
   }
 
-  /** @param {{ t?: unknown }} message */
-  precedes({ t }) {
-    return typeof t === "number" && t < this.#since;
+  /**
+   * Returns whether this is an ACK or a response of another instance.
+   * @param {{ type: string, id: string, meta?: { parentId?: unknown, whyNotOk?: unknown } }} message
+   */
+  isOfOtherInstance({ type, id, meta }) {
+    if (this.#tag === undefined || id.endsWith(this.#tag)) return false;
+    const isResponse = type === "response" && !isUnqueuedId(id) && meta?.whyNotOk !== "no-route";
+    return (isResponse || (type === "ack" && meta?.parentId !== RECEIPT)) && isNativeId(id);
   }
 
   /** @param {{ id: string, t?: unknown }} request */

@@ -5,7 +5,7 @@ import { DecodeBudget } from "../wire/budget.js";
 import { call } from "../base/callback.js";
 import { Calls } from "./calls.js";
 import { Encoded } from "../wire/cbor.js";
-import { CurrentRequests, describeRequests } from "./current.js";
+import { CurrentMessages, describeRequests } from "./current.js";
 import { RequestError } from "../base/error.js";
 import { checkExtendedFields, checkFields } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
@@ -54,7 +54,7 @@ export class Link extends Queries {
   #heartbeat;
   #sentinel;
   #received;
-  #currentRequests;
+  #current;
   #graceTimer;
   #outage = new Outage();
   /** The callbacks of `observe`. Created on first use, because most links have no watches. */
@@ -318,9 +318,9 @@ export class Link extends Queries {
     return describeRequests(payload, requests, this.#napp.clock.now(), maxBytes);
   }
 
-  readCurrentRequests(payload) {
-    (this.#currentRequests ??= new CurrentRequests()).read(payload);
-    this.account.set("open", this.#currentRequests.bytes);
+  readCurrent(id, payload) {
+    (this.#current ??= new CurrentMessages()).read(id, payload);
+    this.account.set("open", this.#current.bytes);
   }
 
   acceptsNoRoute(id, isFromGateway) {
@@ -532,7 +532,7 @@ export class Link extends Queries {
     if (hasForgotten) {
       // The new session may reuse message ids.
       this.#received = this.#napp.dedupWindow();
-      this.#currentRequests = undefined;
+      this.#current = undefined;
       this.account.set("open", 0);
       this.#sentinel.forget();
       if (theirs.instance !== before.instance) this.#displaced = { link: before.link, instance: before.instance };
@@ -582,11 +582,9 @@ export class Link extends Queries {
   receive(message) {
     const { type, id, payload, size } = message;
     this.#sender.outbox.handleMessage();
-    if (type === "ack") {
-      // A predecessor's ACK would settle a replay that may have been lost. A receipt has the gateway's `t`.
-      if (this.via && this.#currentRequests?.precedes(message) && message.meta?.parentId !== RECEIPT) return;
-      return this.#acknowledged(message.meta ?? {});
-    }
+    // A predecessor would settle a replay that is lost, or that its successor starts.
+    if (this.via && this.#current?.isOfOtherInstance(message)) return;
+    if (type === "ack") return this.#acknowledged(message.meta ?? {});
     if (type !== "notify") {
       this.#sender.acknowledge(id);
       if (!this.#received.insert(id)) return;
@@ -601,7 +599,7 @@ export class Link extends Queries {
     switch (type) {
       case "request":
         // A gateway may deliver a late copy of a request that has been sent again since, under another id.
-        if (this.via && this.#currentRequests?.isLate(message) && meta.target !== "NApp.heartbeat") return;
+        if (this.via && this.#current?.isLate(message) && meta.target !== "NApp.heartbeat") return;
         return this.#responder.handleRequest(id, meta, payload, size);
       case "response": return this.#answered(meta, payload);
       case "notify": return this.#notified(meta, payload, size);
@@ -686,7 +684,7 @@ export class Link extends Queries {
 
   #forget() {
     this.#theirs = { own: this.#napp.random(16) };
-    this.#displaced = this.#currentRequests = undefined;
+    this.#displaced = this.#current = undefined;
     this.#received = this.#napp.dedupWindow();
     for (const part of [this.#sentinel, this.#calls, this.#subscriptions, this.#responder]) part.forget();
   }

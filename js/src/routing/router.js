@@ -338,7 +338,7 @@ export class Router {
     }
     const early = this.#introductionOf(link).finish();
     link.bind(new Relay(uplink), { ...peer, size, source: `app ${link.app}` });
-    if (link.isNative) link.readCurrentRequests(payload);
+    if (link.isNative) link.readCurrent(id, payload);
     for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);
   }
 

@@ -30,3 +30,12 @@ export function unqueuedId(id) {
   const bits = Number.parseInt(id[0], 16);
   return `ffffffff-ffff-8ff${"cdef"[bits >> 2]}-${"89ab"[bits & 3]}${id.slice(20)}`;
 }
+
+/**
+ * Returns the digits that end the ids of an instance's ACKs and responses (specification, rule 9.2.14). A short text is padded, so that
+ * no id has them by chance.
+ * @param {string} instance
+ */
+export function tagOf(instance) {
+  return instance.slice(0, 8).padStart(8, "0");
+}

@@ -5,10 +5,10 @@ mod early;
 mod introduction;
 mod sentinel;
 
-pub(crate) use current::CurrentRequests;
+pub(crate) use current::CurrentMessages;
 pub(crate) use introduction::{Introduction, Stamp};
 
-use nacp_proto::{AppId, Decl, LinkId, Native, Payload, PeerInfo};
+use nacp_proto::{AppId, Decl, LinkId, MessageId, Native, Payload, PeerInfo};
 
 use super::memory::cost_of_decl;
 use crate::legacy_wire::LegacySession;
@@ -35,7 +35,8 @@ pub(crate) struct Session {
     /// Other connections that have registered as this app. They take over unless the present one answers a challenge.
     claims: Box<[PeerId]>,
     introduction: Introduction,
-    current: CurrentRequests,
+    /// Only a link that has been bound through a gateway has it.
+    current: Option<Box<CurrentMessages>>,
     early: Option<Box<Early>>,
     sentinel: Sentinel,
     legacy: Option<Box<LegacySession>>,
@@ -66,7 +67,7 @@ impl Session {
             epoch: 0,
             claims: Box::default(),
             introduction: Introduction::default(),
-            current: CurrentRequests::ALL,
+            current: None,
             early: None,
             sentinel: Sentinel::default(),
             legacy: None,
@@ -89,7 +90,7 @@ impl Session {
                 Continuity::Restarted
             }
         };
-        self.current = CurrentRequests::ALL;
+        self.current = None;
         self.begin_epoch();
         continuity
     }
@@ -115,13 +116,17 @@ impl Session {
         self.generation = self.generation.wrapping_add(1);
     }
 
-    pub(crate) const fn current_requests(&self) -> &CurrentRequests {
-        &self.current
+    pub(crate) fn current(&self) -> Option<&CurrentMessages> {
+        self.current.as_deref()
     }
 
-    pub(crate) fn read_current_requests(&mut self, response: &Payload) {
-        if self.native().is_some() {
-            self.current.read(response);
+    /// Reads the response to an introduction, and its id.
+    pub(crate) fn read_current(&mut self, id: &MessageId, response: &Payload) {
+        if let Some(instance) = self.native().map(|native| native.instance) {
+            let current = self
+                .current
+                .get_or_insert_with(|| Box::new(CurrentMessages::ALL));
+            current.read(instance, id, response);
         }
     }
 
@@ -217,7 +222,7 @@ impl Session {
     /// Returns the bytes to charge.
     pub(super) fn cost(&self) -> u64 {
         u64::from(self.decl_cost)
-            + self.current.cost()
+            + self.current().map_or(0, CurrentMessages::cost)
             + self.early.as_ref().map_or(0, |early| early.bytes)
     }
 }

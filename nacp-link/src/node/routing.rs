@@ -132,7 +132,10 @@ impl Node {
             self.introduce_if_idle(from, gateway);
             return None;
         }
-        if known.is_some_and(|link| link.session().current_requests().is_late(decoded)) {
+        if known
+            .and_then(|link| link.session().current())
+            .is_some_and(|it| it.is_late(decoded, needs_no_route))
+        {
             return None;
         }
         if self.config.admittance == Admittance::Ask && known.is_none() {

@@ -9,6 +9,21 @@ use super::Out;
 /// The sequence number in the ids of messages outside an outbox, whose ACKs are ignored.
 pub(crate) const NO_PLACE: u64 = (1 << MessageId::SEQUENCE_BITS) - 1;
 
+/// The bits of an id that show which instance has sent an ACK or a response (specification, 9.2.14).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Tag(u32);
+
+impl Tag {
+    pub(crate) const fn of(Instance([a, b, c, d, ..]): Instance) -> Self {
+        Self(u32::from_be_bytes([a, b, c, d]))
+    }
+
+    pub(crate) fn is_in(self, id: &MessageId) -> bool {
+        id.uuid_bytes()
+            .is_some_and(|it| it.ends_with(&self.0.to_be_bytes()))
+    }
+}
+
 impl Out {
     /// Generates a record's id. It encodes the position, so an ACK finds the record without hashing.
     #[inline]
@@ -21,8 +36,18 @@ impl Out {
         MessageId::sequenced(NO_PLACE, self.random.next_u64())
     }
 
-    pub(crate) fn instance(&mut self) -> Instance {
-        Instance(self.random_bytes())
+    /// Generates the id of an ACK or a response, which ends with the node's [`Tag`].
+    #[inline]
+    pub(crate) fn tagged_id(&mut self, sequence: u64) -> MessageId {
+        let random = self.random.next_u64() & !u64::from(u32::MAX);
+        MessageId::sequenced(sequence, random | u64::from(self.tag.0))
+    }
+
+    /// Generates the node's instance, once.
+    pub(crate) fn begin_instance(&mut self) -> Instance {
+        let instance = Instance(self.random_bytes());
+        self.tag = Tag::of(instance);
+        instance
     }
 
     pub(crate) fn link_id(&mut self) -> LinkId {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use nacp_proto::{AppId, Body, Compact, Encoded, MessageId};
 
 use super::Peer;
-use crate::out::Out;
+use crate::out::{NO_PLACE, Out};
 use crate::wire_level::PATIENCE;
 
 /// The most ids in an ACK's `more`.
@@ -175,7 +175,8 @@ impl Peer {
                 parent_id: acks.first,
                 more: acks.more.into(),
             };
-            self.send_control(&acks.to, body, out);
+            let id = out.tagged_id(NO_PLACE);
+            self.send_control_message(&out.message(id, &acks.to, body), out);
         }
     }
 }

@@ -75,8 +75,12 @@ impl Outbound {
         token: Option<Token>,
         out: &mut Out,
     ) -> Result<Record, Undelivered> {
-        let id = out.id_at(self.outbox.next_place());
-        let message_type = body.message_type();
+        let (place, message_type) = (self.outbox.next_place(), body.message_type());
+        let id = if message_type == MessageType::Response {
+            out.tagged_id(place.to_bits())
+        } else {
+            out.id_at(place)
+        };
         // A token means that the application waits for the message's ACK.
         let encoded = if cx.is_compact(out)
             && (message_type == MessageType::Signal

@@ -1,11 +1,12 @@
-//! Tells an app's current requests from late copies of those that have ended, and may have moved (specification, 9.2.13).
+//! Tells an app's current messages from late ones: copies of requests that may have moved, and the ACKs and responses of another
+//! instance (specification, 9.2.13 and 9.2.14).
 
-use nacp_proto::{Body, Decoded, EnvelopeRef, MessageId, MessageType, Payload};
+use nacp_proto::{Body, Decoded, EnvelopeRef, Instance, MessageId, MessageType, Payload};
 use serde::{Deserialize, Serialize};
 
 use crate::extra_keys::extend;
 use crate::farewell::ENVELOPE;
-use crate::out;
+use crate::out::{self, Tag};
 use crate::peer::RECEIPT;
 use crate::record::Record;
 
@@ -18,9 +19,11 @@ const ID_COST: u64 = (size_of::<MessageId>() + MessageId::MAX_BYTES) as u64;
 
 /// What the app's responses to our introductions have said. Each stays true for the rest of its session.
 #[derive(Debug)]
-pub(crate) struct CurrentRequests {
+pub(crate) struct CurrentMessages {
     since: f64,
-    listed: Option<Box<Listed>>,
+    listed: Option<Listed>,
+    /// `None` if the app does not tag its ids.
+    tag: Option<Tag>,
 }
 
 /// The app no longer sends a request whose `t` is lower.
@@ -36,10 +39,11 @@ struct Listed {
     open: Vec<MessageId>,
 }
 
-impl CurrentRequests {
+impl CurrentMessages {
     pub(super) const ALL: Self = Self {
         since: f64::NEG_INFINITY,
         listed: None,
+        tag: None,
     };
 
     /// Adds the requests of an outbox to the response to an introduction, whose message may have `max_bytes`.
@@ -68,7 +72,8 @@ impl CurrentRequests {
         extend(&response, &Listed { until, open })
     }
 
-    pub(super) fn read(&mut self, response: &Payload) {
+    pub(super) fn read(&mut self, instance: Instance, id: &MessageId, response: &Payload) {
+        self.tag = Some(Tag::of(instance)).filter(|tag| tag.is_in(id));
         if let Ok(Since { since }) = response.decode() {
             self.since = self.since.max(since);
         }
@@ -79,15 +84,21 @@ impl CurrentRequests {
                 .as_ref()
                 .is_none_or(|it| it.until < listed.until)
         {
-            self.listed = Some(Box::new(listed));
+            self.listed = Some(listed);
         }
     }
 
-    pub(crate) fn is_late(&self, decoded: &Decoded) -> bool {
+    /// `is_about_route` marks a `no-route` and the response to an introduction, which need not come from this instance.
+    pub(crate) fn is_late(&self, decoded: &Decoded, is_about_route: bool) -> bool {
         let EnvelopeRef { id, time, .. } = decoded.envelope();
-        if let Some(Body::Ack { parent_id, .. }) = decoded.body() {
-            // A predecessor's ACK would settle a replay that may have been lost. A receipt has the gateway's `t`.
-            return time.is_some_and(|time| time < self.since) && *parent_id != RECEIPT;
+        // A predecessor would settle a replay that is lost, or that its successor starts.
+        let is_answer = match decoded.body() {
+            Some(Body::Ack { parent_id, .. }) => *parent_id != RECEIPT,
+            Some(Body::Response(_)) => !is_about_route && !out::is_aside(id),
+            Some(_) | None => false,
+        };
+        if is_answer {
+            return id.sequence().is_some() && self.tag.is_some_and(|tag| !tag.is_in(id));
         }
         let is_unlisted = |time| {
             self.listed

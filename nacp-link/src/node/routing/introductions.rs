@@ -3,8 +3,8 @@
 use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
-use crate::link::{CurrentRequests, RelayLimits};
-use crate::out::is_aside;
+use crate::link::{CurrentMessages, RelayLimits};
+use crate::out::{NO_PLACE, is_aside};
 
 /// The ability by which apps behind a gateway introduce themselves.
 pub(crate) const INTRODUCE: &str = "NApp.introduce";
@@ -160,7 +160,7 @@ impl Node {
             let requests = link.outbound().requests();
             let requests = requests.filter(|request| is_known || !request.is_spent());
             let extended =
-                CurrentRequests::describe(&payload, requests, self.out.unix_ms(), max_bytes);
+                CurrentMessages::describe(&payload, requests, self.out.unix_ms(), max_bytes);
             let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));
             self.answer_introduction(&introduced, response);
         }
@@ -193,7 +193,9 @@ impl Node {
             ..response
         };
         if let Some(peer) = self.peers.get_mut(to.peer) {
-            peer.send_bulk(&to.app, Body::Response(response), &mut self.out);
+            let id = self.out.tagged_id(NO_PLACE);
+            let message = self.out.message(id, &to.app, Body::Response(response));
+            peer.send_bulk_message(&message, &mut self.out);
         }
     }
 
@@ -217,7 +219,7 @@ impl Node {
                 && (is_aside(id) || link.outbound().is_unacknowledged(&response.parent_id))
                 && !link.is_unregister(&response.parent_id);
         }
-        self.handle_introduction_response(gateway, key, response);
+        self.handle_introduction_response(gateway, key, id, response);
         true
     }
 
@@ -226,6 +228,7 @@ impl Node {
         &mut self,
         gateway: LinkKey,
         key: LinkKey,
+        id: &MessageId,
         response: &Response,
     ) {
         let Some(link) = self.links.get_mut(key) else {
@@ -254,13 +257,20 @@ impl Node {
             let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
             if is_small && link.own_peer().is_none() && !is_there {
-                self.bind_by(key, gateway, info, &response.payload);
+                self.bind_by(key, gateway, info, id, &response.payload);
             }
         }
     }
 
     /// Identifies an app from its response to our introduction.
-    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo, response: &Payload) {
+    fn bind_by(
+        &mut self,
+        key: LinkKey,
+        gateway: LinkKey,
+        info: PeerInfo,
+        id: &MessageId,
+        response: &Payload,
+    ) {
         let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
             return;
         };
@@ -273,7 +283,7 @@ impl Node {
             }
         } else if let Some(link) = self.links.get_mut(key) {
             let resumed = link.identify(info, &mut self.out);
-            link.session_mut().read_current_requests(response);
+            link.session_mut().read_current(id, response);
             self.come_online_by(key, gateway, resumed);
         }
     }

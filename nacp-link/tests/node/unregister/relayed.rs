@@ -1,6 +1,6 @@
-//! Leaving through a gateway that loses and delays messages (specification, 4.9.5, 4.9.6 and 9.2.13).
+//! Leaving through a gateway that loses and delays messages (specification, 4.9.5, 4.9.6, 9.2.13 and 9.2.14).
 
-use nacp_proto::{Message, Native, RequestKind};
+use nacp_proto::{Instance, Message, Native, RequestKind};
 use nacp_test_support::link::{UNIX_MS, ack, app, payload};
 
 use super::*;
@@ -178,21 +178,74 @@ fn only_requests_that_the_app_may_still_send_start() {
     }
 }
 
+fn tag_of(instance: Instance) -> u64 {
+    (u128::from_be_bytes(instance.0) >> 96) as u64
+}
+
+/// Sends a message whose id ends with `tag`, and whose `t` is ahead of every clock.
+fn say_tagged(world: &mut World, z: &Hand, sequence: u64, tag: u64, body: Body) {
+    let id = MessageId::sequenced(sequence, tag);
+    let mut message = Message::new(id, z.app.clone(), z.node.clone(), body);
+    message.time = Some(UNIX_MS * 2.0);
+    z.say_bytes(world, message.encode().to_bytes());
+    world.run();
+}
+
+/// Replays a request to a new instance, whose response has its tag or not. Returns the request's id and that tag.
+fn replayed(is_tagged: bool) -> (World, Hand, MessageId, u64) {
+    let (mut world, mut z) = online(&json!({}));
+    let request = send(&mut world);
+    z.restart();
+    introduce(&mut world, &z);
+    let tag = tag_of(z.native.unwrap().instance);
+    let response = Response::ok(z.last_id(&world, "introduce"), z.info().to_introduction());
+    say_tagged(
+        &mut world,
+        &z,
+        7,
+        tag + u64::from(!is_tagged),
+        Body::Response(response),
+    );
+    z.ack_line(&mut world, "answer introduce");
+    (world, z, request, tag)
+}
+
+/// Whether the instance tags its ids, the difference of a message's tag from its own, and whether the message counts.
+const TAGS: [(bool, u64, bool); 3] = [(true, 0, true), (true, 2, false), (false, 2, true)];
+
 #[test]
 fn a_late_ack_of_a_predecessor_does_not_settle_a_replay() {
-    for (time, state) in [(4.0, LinkState::Offline), (5.0, LinkState::Online)] {
-        let (mut world, mut z) = online(&json!({}));
-        let request = send(&mut world);
-        z.restart();
-        introduce(&mut world, &z);
-        answer(&mut world, &z, &json!({"since": 5}));
-        z.ack_line(&mut world, "answer introduce");
-        let mut late = Message::new(id_at(9), z.app.clone(), z.node.clone(), ack(request));
-        late.time = Some(time);
-        z.say_bytes(&mut world, late.encode().to_bytes());
+    for (is_tagged, offset, counts) in TAGS {
+        let (mut world, z, request, tag) = replayed(is_tagged);
+        say_tagged(&mut world, &z, 9, tag + offset, ack(request));
         // Only a replay that still awaits its ACK times out.
         world.advance(secs(10));
-        assert_eq!(world.state(0, "z"), Some(state), "{time}");
+        let is_online = world.state(0, "z") == Some(LinkState::Online);
+        assert_eq!(is_online, counts, "{is_tagged} {offset}");
+    }
+}
+
+#[test]
+fn a_late_refusal_of_a_predecessor_does_not_fail_a_replay() {
+    for (is_tagged, offset, counts) in TAGS {
+        let (mut world, z, request, tag) = replayed(is_tagged);
+        let refusal = Response::not_ok(request, "processor-rejected");
+        say_tagged(&mut world, &z, 9, tag + offset, Body::Response(refusal));
+        assert_eq!(
+            world.node(0).info().calls,
+            usize::from(!counts),
+            "{is_tagged} {offset}"
+        );
+    }
+}
+
+#[test]
+fn acks_and_responses_end_with_the_start_of_the_instance() {
+    let (mut world, z) = online(&json!({}));
+    let tag = format!("{:08x}", tag_of(world.node(0).instance()));
+    world.run();
+    for line in ["answer introduce", "ack introduce"] {
+        assert_eq!(z.last_id(&world, line).to_string()[28..], tag, "{line}");
     }
 }
 
