@@ -285,7 +285,7 @@ impl Endpoint {
             Event::Room(_) | Event::Link(_) if LazyLock::get(&self.streams).is_none() => {
                 return false;
             }
-            Event::Room(app) => self.streams.handle_room(app),
+            Event::Room(app) => self.streams.handle_room_event(&mut self.io, app),
             Event::Link(change) => self.streams.handle_link(&mut self.io, change),
             _ => return false,
         }

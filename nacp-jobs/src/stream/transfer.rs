@@ -15,6 +15,7 @@ use super::marker::Marker;
 use super::pace::Pace;
 use super::segment::{Header, Side};
 use super::{Command, Entries, Streams};
+use crate::effect::Effect;
 use crate::ids::StreamOwner;
 use crate::io::{Io, Purpose};
 use crate::sorted::SortedSet;
@@ -135,6 +136,8 @@ impl Route {
             let (id, token) = lost.message;
             io.take(token);
             io.node.withdraw_segment(io.now, app, &id);
+            // Another message may have waited for its room in the relay window.
+            io.emit(Effect::Transmit);
             self.handle_lost(entries, lost.content);
         }
     }
@@ -249,7 +252,7 @@ impl Streams {
         self.handle_room(app);
     }
 
-    pub(crate) fn handle_room(&mut self, app: &AppId) {
+    fn handle_room(&mut self, app: &AppId) {
         if self
             .routes
             .get(app)
@@ -263,25 +266,39 @@ impl Streams {
         if change.state == LinkState::Online {
             return self.handle_room(&change.app);
         }
+        self.handle_offline(io, &change.app);
         if change.state == LinkState::Dropped {
-            self.ledger.handle_link_dropped(&change.app);
+            self.handle_dropped(&change.app);
         }
-        let Some(route) = self.routes.get_mut(&change.app) else {
+    }
+
+    /// Handles [`Event::Room`](nacp_link::Event::Room), which is the only sign that a link has ended without ever being online.
+    pub(crate) fn handle_room_event(&mut self, io: &mut Io, app: &AppId) {
+        if io.node.link_state(app).is_some() {
+            return self.handle_room(app);
+        }
+        self.handle_offline(io, app);
+        self.handle_dropped(app);
+    }
+
+    fn handle_offline(&mut self, io: &mut Io, app: &AppId) {
+        let Some(route) = self.routes.get_mut(app) else {
             return;
         };
         for segment in route.flight.handle_offline() {
-            io.abandon(&change.app, &segment.message);
+            io.abandon(app, &segment.message);
             route.handle_lost(&mut self.entries, segment.content);
         }
-        route.marker.stop(io, &change.app);
-        route.pace.handle_offline(io, &change.app);
-        if change.state == LinkState::Dropped {
-            for owner in route.turns.drain(..) {
-                if let Some(entry) = self.entries.change(owner) {
-                    entry.has_turn = false;
-                }
+        route.marker.stop(io, app);
+        route.pace.handle_offline(io, app);
+    }
+
+    fn handle_dropped(&mut self, app: &AppId) {
+        self.ledger.handle_link_dropped(app);
+        for owner in self.routes.remove(app).into_iter().flat_map(|it| it.turns) {
+            if let Some(entry) = self.entries.change(owner) {
+                entry.has_turn = false;
             }
-            self.routes.remove(&change.app);
         }
     }
 
