@@ -411,7 +411,13 @@ impl Caller {
         }
     }
 
-    pub(crate) fn finish(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
+    pub(crate) fn finish(&mut self, io: &mut Io, id: CallId, mut outcome: Outcome) {
+        // That outcome promises that the job has not started.
+        if matches!(outcome, Outcome::Unreachable(_))
+            && self.calls.get(&id).is_some_and(|it| it.is_in_doubt)
+        {
+            outcome = Outcome::Unanswered(Undelivered::Timeout);
+        }
         let failure = match outcome {
             Outcome::Response { .. } => None,
             Outcome::Unanswered(reason) => Some(reason),

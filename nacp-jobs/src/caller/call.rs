@@ -64,6 +64,8 @@ pub(super) struct Call {
     pub(super) progress_gap: Option<bool>,
     /// The first request that may have started the job.
     pub(super) first: Option<MessageId>,
+    /// Whether a request that was refused as unavailable may have started all the same, as at an earlier instance.
+    pub(super) is_in_doubt: bool,
     pub(super) retry: u32,
     pub(super) holder: Option<Box<Holder>>,
     /// Whether a worker has reported the job as expired, so that no other may start it.
@@ -113,6 +115,7 @@ impl Call {
             is_mark_refused: false,
             progress_gap: None,
             first: None,
+            is_in_doubt: false,
             retry: 0,
             holder: None,
             has_expired: false,

@@ -1,6 +1,7 @@
 //! Requests that have not started: they go back to the holder or the dispatcher, with their signals (specification, 18.2).
 
 use super::*;
+use crate::failure::Failure;
 
 /// What the holder must know about one of its jobs.
 #[derive(Debug)]
@@ -35,6 +36,23 @@ impl Caller {
         if let Some(call) = self.calls.get_mut(&id) {
             call.is_holdable = true;
         }
+    }
+
+    /// As [`settle`](Self::settle), for a request that is not known to be unstarted.
+    pub(super) fn settle_started(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        settlement: Settlement,
+        was_sent: bool,
+    ) {
+        if let Settlement::Answered(answered) = &settlement
+            && !answered.response.outcome.is_ok()
+            && let Some(call) = self.calls.get_mut(&id)
+        {
+            call.is_in_doubt |= Failure::read(&answered.response.payload).is_unavailable;
+        }
+        self.settle(io, id, settlement, was_sent);
     }
 
     /// As [`settle`](Self::settle), for a request that has not started.

@@ -304,7 +304,7 @@ impl CallerInputs for Caller {
     }
 
     fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool) {
-        self.settle(io, id, settlement, was_sent);
+        self.settle_started(io, id, settlement, was_sent);
     }
 
     fn handle_unstarted(
