@@ -33,6 +33,9 @@ use std::collections::BTreeMap;
 use crate::{DEFAULT_SEEDS, report, rule, variable, violation_of};
 use world::World;
 
+/// Later seeds that have found a bug, or reach a rare case.
+const RARE_SEEDS: [u64; 3] = [24846, 75128, 79922];
+
 #[test]
 fn every_seed_completes_its_streams() {
     if let Some(seed) = variable("NACP_SIM_SEED") {
@@ -42,7 +45,7 @@ fn every_seed_completes_its_streams() {
     let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
     let mut unreached = coverage::SITUATIONS.to_vec();
     let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in first..first + count {
+    for seed in (first..first + count).chain(RARE_SEEDS) {
         let mut world = World::new(seed, false);
         if let Some(violation) = violation_of(|| world.run()) {
             failures

@@ -170,6 +170,9 @@ impl Host {
             Fault::Freeze => env.freeze(self.index),
             Fault::Restart => {}
             Fault::Disconnect(app) => {
+                if self.endpoint.node().link_state(&app_id(app)) == Some(LinkState::Online) {
+                    env.leaving.insert((self.index, app));
+                }
                 self.endpoint
                     .node_mut()
                     .disconnect(env.now(), &app_id(app), None);
@@ -264,6 +267,9 @@ impl Host {
     fn note_link(&self, env: &mut Env, change: &LinkChange) {
         if change.state == LinkState::Offline {
             env.first_offline[self.index].get_or_insert(env.at);
+        }
+        if change.state == LinkState::Dropped {
+            env.leaving.remove(&(self.index, index_of(&change.app)));
         }
         // Otherwise the loss of a link is no excuse.
         let may_end = env.setup.ends_links;

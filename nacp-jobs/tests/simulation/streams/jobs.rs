@@ -125,6 +125,7 @@ impl Host {
             } => {
                 let seen = &mut env.jobs[self.ends[&Call(call)].job].seen;
                 (seen.sent_to, seen.request) = (Some(index_of(&worker)), Some(request));
+                seen.crosses_unregister = env.leaving.contains(&(index_of(&worker), self.index));
             }
             Effect::Status { call, state, .. } => {
                 let seen = &mut env.jobs[self.ends[&Call(call)].job].seen;

@@ -111,8 +111,14 @@ pub(super) fn check_job(job: &Record) {
         Some(Outcome::Response { payload, .. }) if job.seen.has_started => {
             check_completion(job, payload)
         }
-        Some(Outcome::Response { .. }) => {
-            assert!(job.seen.was_drained, "17.1.2 a job is refused: {job:?}")
+        Some(Outcome::Response { payload, .. }) => {
+            let is_unavailable = payload
+                .decode::<Failure>()
+                .is_ok_and(|it| it.is_unavailable);
+            assert!(
+                seen.was_drained || (seen.crosses_unregister && is_unavailable),
+                "17.1.2 a job is refused: {job:?}"
+            )
         }
         _ => assert!(
             !job.seen.has_started,

@@ -49,6 +49,9 @@ const SITUATIONS: &[&str] = &[
     "awaited start",
 ];
 
+/// Later seeds that have found a bug, or reach a rare case.
+const RARE_SEEDS: [u64; 1] = [24624];
+
 #[test]
 fn every_seed_brings_its_watches_up_to_date() {
     if let Some(seed) = variable("NACP_SIM_SEED") {
@@ -58,7 +61,7 @@ fn every_seed_brings_its_watches_up_to_date() {
     let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
     let mut reached = BTreeMap::<_, u64>::new();
     let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in first..first + count {
+    for seed in (first..first + count).chain(RARE_SEEDS) {
         let mut world = World::new(seed, false);
         if let Some(violation) = violation_of(|| world.run()) {
             failures

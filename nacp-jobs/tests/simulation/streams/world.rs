@@ -1,6 +1,6 @@
 //! Runs the hosts in virtual time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use std::time::{Duration, Instant};
 
@@ -31,6 +31,8 @@ pub(super) struct Env {
     pub(super) are_stalls_over: bool,
     /// When each host first saw a link go offline.
     pub(super) first_offline: [Option<u64>; NAMES.len()],
+    /// Each host that has begun to disconnect from an app, with that app.
+    pub(super) leaving: BTreeSet<(usize, usize)>,
     pub(super) inputs: BTreeMap<(u64, u64), (usize, Input)>,
     steps: u64,
     is_traced: bool,
@@ -121,6 +123,7 @@ impl World {
             let host = self.hosts.get_mut(&index).unwrap();
             if matches!(input, Input::Fault(Fault::Restart)) {
                 env.crash(index);
+                env.leaving.retain(|(host, _)| *host != index);
                 *host = Host::new(env, index);
             }
             let is_read = matches!(input, Input::Read(..));
@@ -145,6 +148,7 @@ impl Env {
             epoch: Instant::now(),
             are_stalls_over: false,
             first_offline: [None; NAMES.len()],
+            leaving: BTreeSet::new(),
             inputs: BTreeMap::new(),
             steps: 0,
             is_traced,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nacp_jobs::{CallId, Effect, Placement, StreamOwner, Submission};
 use nacp_link::{Cause, Event, LinkChange, LinkState, Request, Settlement, StreamId, Token};
-use nacp_proto::{Body, Headers, Message, Payload, PeerInfo, RequestKind, Signal, Text};
+use nacp_proto::{Body, Headers, LinkId, Message, Payload, PeerInfo, RequestKind, Signal, Text};
 
 use super::plan::{ITEMS, Kind};
 use super::process::Process;
@@ -23,6 +23,8 @@ pub(super) struct Client {
     subscriptions: BTreeMap<usize, StreamId>,
     /// When the session with each server began.
     sessions: HashMap<usize, u64>,
+    /// The link of each server when the effects were last observed.
+    links: HashMap<usize, Option<LinkId>>,
 }
 
 #[derive(Debug)]
@@ -49,8 +51,19 @@ impl Process {
         self.host.endpoint.node().link_state(&app_id(host)) == Some(LinkState::Online)
     }
 
+    fn link_of(&self, server: usize) -> Option<LinkId> {
+        Some(self.host.endpoint.node().native_of(&app_id(server))?.link)
+    }
+
+    pub(super) fn note_links(&mut self, scene: &Scene) {
+        for server in scene.cluster.servers.clone() {
+            self.client.links.insert(server, self.link_of(server));
+        }
+    }
+
     pub(super) fn send(&mut self, scene: &mut Scene, index: usize) {
         let (now, plan) = (scene.env.now(), scene.records[index].plan);
+        scene.records[index].seen.has_met_link = plan.server.is_some_and(|it| self.is_online(it));
         let request = Request {
             to: app_id(plan.server.unwrap_or(plan.client)),
             kind: if plan.kind == Kind::Call {
@@ -209,6 +222,9 @@ impl Process {
             && let Some(attempt) = scene
                 .open_attempts(self.host.index)
                 .find(|it| it.id == response.parent_id)
+            // An earlier message of this read may have ended the session, which `note_session` has yet to see.
+            && let server = attempt.server
+            && self.client.links[&server].is_none_or(|it| Some(it) == self.link_of(server))
         {
             attempt.is_open = !self.is_online(attempt.server);
         }
@@ -267,17 +283,24 @@ impl Process {
         for attempt in scene.open_attempts(client).filter(|it| it.server == server) {
             attempt.was_offline |= change.state == LinkState::Offline;
             attempt.is_in_doubt |= lost.is_some();
+            attempt.losses += u8::from(lost.is_some());
             attempt.has_met_unregister |= is_told;
             attempt.is_open = !is_dropped;
         }
         for Record { plan, seen } in &mut scene.records {
-            let is_affected =
-                ended.is_some() && (plan.client, plan.server) == (client, Some(server));
+            let is_on_link = (plan.client, plan.server) == (client, Some(server));
+            let is_affected = ended.is_some() && is_on_link;
+            // Its send overwrites what came before.
+            seen.has_met_link |=
+                is_on_link && change.state == LinkState::Online && seen.end.is_none();
             seen.is_renewed |= is_affected && plan.kind == Kind::Subscription && seen.end.is_some();
             // The request has failed just before this event.
             let is_lost = change.cause == Cause::GraceEnded
                 && plan.client == client
                 && seen.end.as_ref().is_none_or(|it| it.0 == scene.env.at);
+            if is_lost && is_on_link {
+                seen.link_end = Some(scene.env.at);
+            }
             for run in &mut seen.runs {
                 run.is_cut_off |= is_lost && run.process.0 == server;
             }

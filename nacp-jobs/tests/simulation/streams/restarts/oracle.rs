@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nacp_link::Undelivered::{PeerGone, SessionLost, Timeout, Unreachable};
+use nacp_link::Undelivered::{PeerGone, Poisoned, SessionLost, Timeout, Unreachable};
 
 use super::plan::{ITEMS, Kind, LONG_GRACE};
 use super::process::Process;
@@ -35,6 +35,8 @@ const BOUNDS: &[(&str, u64, u64)] = &[
     ("exempt: failed in doubt", 50, 200),
     ("exempt: misbound", 0, 4),
     ("exempt: overtaken by a replay", 0, 10),
+    ("exempt: poisoned by three restarts", 0, 1),
+    ("exempt: queued behind a full window", 0, 1),
     ("exempt: replayed", 5, 60),
     ("exempt: resubmitted by key", 15, 80),
     ("exempt: signal before its request", 50, 200),
@@ -204,7 +206,9 @@ fn check_end(scene: &Scene, record: &Record, (at, end): (u64, &End), counts: &mu
             let was_only_held =
                 seen.attempts.is_empty() && plan.kind != Kind::Subscription && !scene.has_mishaps;
             assert!(
-                !was_only_held || limit == Some(at),
+                !was_only_held || limit == Some(at)
+                    // A link's backlog keeps what it has taken for its own grace period (18.2.2).
+                    || counts.add("exempt: queued behind a full window", seen.has_met_link && seen.link_end == Some(at)),
                 "18.3 a request is held too long: {record:?}"
             );
         }
@@ -227,6 +231,10 @@ fn check_end(scene: &Scene, record: &Record, (at, end): (u64, &End), counts: &mu
                     "12.4 a drain loses a result: {record:?}"
                 );
             }
+        }
+        // The client cannot tell that it did not cause them (4.4.3).
+        End::Unanswered(Poisoned) if seen.attempts.iter().any(|it| it.losses >= 3) => {
+            counts.add("exempt: poisoned by three restarts", true);
         }
         _ => panic!("a request fails without cause: {record:?}"),
     }

@@ -137,6 +137,9 @@ impl Program for Process {
                 self.serve(scene, effect);
             }
         }
+        if self.is_client() {
+            self.note_links(scene);
+        }
         // After the effects, so that what is first sent to a new session does not count for the old one.
         for tapped in scene.env.network.tap.replace(Vec::new()).unwrap() {
             scene.note_sent(self.host.index, &tapped);

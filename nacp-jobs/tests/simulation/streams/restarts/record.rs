@@ -25,6 +25,10 @@ pub(super) struct Seen {
     pub(super) end: Option<(u64, End)>,
     /// Whether its server's link was online then.
     pub(super) has_ended_online: bool,
+    /// Whether that link was online at any time since its send, and so could take it into its backlog.
+    pub(super) has_met_link: bool,
+    /// When that link's grace period last ended before the request did.
+    pub(super) link_end: Option<u64>,
     pub(super) is_aborted: bool,
     /// Whether a server had answered its abort instead of starting it, and stopped without a full drain before the answer arrived.
     pub(super) is_skip_cut_off: bool,
@@ -54,6 +58,8 @@ pub(super) struct Attempt {
     pub(super) was_offline: bool,
     /// Whether it was open when a session ended without an unregister. Its client cannot know whether it has started.
     pub(super) is_in_doubt: bool,
+    /// How many such sessions it has outlived.
+    pub(super) losses: u8,
     /// Whether it was open when the client got an unregister.
     pub(super) has_met_unregister: bool,
     /// Whether its server has answered its abort instead of starting it.
@@ -171,6 +177,7 @@ impl Scene {
                 is_open: true,
                 was_offline: false,
                 is_in_doubt: false,
+                losses: 0,
                 has_met_unregister: false,
                 is_skipped: false,
             });
