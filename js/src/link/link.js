@@ -583,7 +583,7 @@ export class Link extends Queries {
     const { type, id, payload, size } = message;
     this.#sender.outbox.handleMessage();
     // A predecessor would settle a replay that is lost, or that its successor starts.
-    if (this.via && this.#current?.isOfOtherInstance(message)) return;
+    if (this.#current?.isOfOtherInstance(message)) return;
     if (type === "ack") return this.#acknowledged(message.meta ?? {});
     if (type !== "notify") {
       this.#sender.acknowledge(id);
