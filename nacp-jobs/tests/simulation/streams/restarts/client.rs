@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nacp_jobs::{CallId, Effect, Placement, StreamOwner, Submission};
 use nacp_link::{Cause, Event, LinkChange, LinkState, Request, Settlement, StreamId, Token};
-use nacp_proto::{Body, Headers, LinkId, Message, Payload, PeerInfo, RequestKind, Signal, Text};
+use nacp_proto::{Body, Headers, Message, Native, Payload, PeerInfo, RequestKind, Signal, Text};
 
 use super::plan::{ITEMS, Kind};
 use super::process::Process;
@@ -23,8 +23,8 @@ pub(super) struct Client {
     subscriptions: BTreeMap<usize, StreamId>,
     /// When the session with each server began.
     sessions: HashMap<usize, u64>,
-    /// The link of each server when the effects were last observed.
-    links: HashMap<usize, Option<LinkId>>,
+    /// What was known of each server when the effects were last observed.
+    servers: HashMap<usize, Option<Native>>,
 }
 
 #[derive(Debug)]
@@ -51,13 +51,17 @@ impl Process {
         self.host.endpoint.node().link_state(&app_id(host)) == Some(LinkState::Online)
     }
 
-    fn link_of(&self, server: usize) -> Option<LinkId> {
-        Some(self.host.endpoint.node().native_of(&app_id(server))?.link)
+    fn native_of(&self, server: usize) -> Option<Native> {
+        self.host
+            .endpoint
+            .node()
+            .native_of(&app_id(server))
+            .copied()
     }
 
-    pub(super) fn note_links(&mut self, scene: &Scene) {
+    pub(super) fn note_servers(&mut self, scene: &Scene) {
         for server in scene.cluster.servers.clone() {
-            self.client.links.insert(server, self.link_of(server));
+            self.client.servers.insert(server, self.native_of(server));
         }
     }
 
@@ -224,7 +228,7 @@ impl Process {
                 .find(|it| it.id == response.parent_id)
             // An earlier message of this read may have ended the session, which `note_session` has yet to see.
             && let server = attempt.server
-            && self.client.links[&server].is_none_or(|it| Some(it) == self.link_of(server))
+            && self.client.servers[&server].is_none_or(|it| Some(it) == self.native_of(server))
         {
             attempt.is_open = !self.is_online(attempt.server);
         }
@@ -280,10 +284,14 @@ impl Process {
             "4.9.1 a session ends without an unregister or a fault: at {}, {client} {change:?}",
             scene.env.at
         );
+        let known = self.client.servers.get(&server).copied().flatten();
+        let has_restarted = known
+            .zip(self.native_of(server))
+            .is_some_and(|(old, new)| old.instance != new.instance);
         for attempt in scene.open_attempts(client).filter(|it| it.server == server) {
             attempt.was_offline |= change.state == LinkState::Offline;
             attempt.is_in_doubt |= lost.is_some();
-            attempt.losses += u8::from(lost.is_some());
+            attempt.restarts += u8::from(lost.is_some() && has_restarted);
             attempt.has_met_unregister |= is_told;
             attempt.is_open = !is_dropped;
         }

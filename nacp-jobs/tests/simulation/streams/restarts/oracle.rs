@@ -36,7 +36,7 @@ const BOUNDS: &[(&str, u64, u64)] = &[
     ("exempt: misbound", 0, 4),
     ("exempt: overtaken by a replay", 0, 10),
     ("exempt: poisoned by three restarts", 0, 1),
-    ("exempt: queued behind a full window", 0, 1),
+    ("exempt: queued in a link's backlog", 0, 1),
     ("exempt: replayed", 5, 60),
     ("exempt: resubmitted by key", 15, 80),
     ("exempt: signal before its request", 50, 200),
@@ -208,7 +208,7 @@ fn check_end(scene: &Scene, record: &Record, (at, end): (u64, &End), counts: &mu
             assert!(
                 !was_only_held || limit == Some(at)
                     // A link's backlog keeps what it has taken for its own grace period (18.2.2).
-                    || counts.add("exempt: queued behind a full window", seen.has_met_link && seen.link_end == Some(at)),
+                    || counts.add("exempt: queued in a link's backlog", seen.has_met_link && seen.link_end == Some(at)),
                 "18.3 a request is held too long: {record:?}"
             );
         }
@@ -233,7 +233,7 @@ fn check_end(scene: &Scene, record: &Record, (at, end): (u64, &End), counts: &mu
             }
         }
         // The client cannot tell that it did not cause them (4.4.3).
-        End::Unanswered(Poisoned) if seen.attempts.iter().any(|it| it.losses >= 3) => {
+        End::Unanswered(Poisoned) if seen.attempts.iter().any(|it| it.restarts >= 3) => {
             counts.add("exempt: poisoned by three restarts", true);
         }
         _ => panic!("a request fails without cause: {record:?}"),

@@ -138,7 +138,7 @@ impl Program for Process {
             }
         }
         if self.is_client() {
-            self.note_links(scene);
+            self.note_servers(scene);
         }
         // After the effects, so that what is first sent to a new session does not count for the old one.
         for tapped in scene.env.network.tap.replace(Vec::new()).unwrap() {

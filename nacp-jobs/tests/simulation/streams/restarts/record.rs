@@ -58,8 +58,8 @@ pub(super) struct Attempt {
     pub(super) was_offline: bool,
     /// Whether it was open when a session ended without an unregister. Its client cannot know whether it has started.
     pub(super) is_in_doubt: bool,
-    /// How many such sessions it has outlived.
-    pub(super) losses: u8,
+    /// How often its client has seen a new instance of the server while it was open.
+    pub(super) restarts: u8,
     /// Whether it was open when the client got an unregister.
     pub(super) has_met_unregister: bool,
     /// Whether its server has answered its abort instead of starting it.
@@ -177,7 +177,7 @@ impl Scene {
                 is_open: true,
                 was_offline: false,
                 is_in_doubt: false,
-                losses: 0,
+                restarts: 0,
                 has_met_unregister: false,
                 is_skipped: false,
             });
