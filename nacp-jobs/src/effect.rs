@@ -222,7 +222,7 @@ pub enum Outcome {
     NoWorker,
     /// A dispatched call has timed out, and this was its last refusal. A later attempt may have run.
     TimedOutAfterRefusal(Box<Answer>),
-    /// It was held for an app that did not come online in time, and has not started. The text says why.
+    /// It was held for an app that did not come online in time, and this attempt has not started. The text says why.
     Unreachable(Text),
 }
 

@@ -64,7 +64,7 @@ pub(super) struct Call {
     pub(super) progress_gap: Option<bool>,
     /// The first request that may have started the job.
     pub(super) first: Option<MessageId>,
-    /// Whether a request that was refused as unavailable may have started all the same, as at an earlier instance.
+    /// Whether a request that was refused as unavailable or unknown may have started all the same, as at an earlier instance.
     pub(super) is_in_doubt: bool,
     pub(super) retry: u32,
     pub(super) holder: Option<Box<Holder>>,

@@ -1,7 +1,7 @@
 //! Requests that have not started: they go back to the holder or the dispatcher, with their signals (specification, 18.2).
 
 use super::*;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureClass};
 
 /// What the holder must know about one of its jobs.
 #[derive(Debug)]
@@ -47,10 +47,12 @@ impl Caller {
         was_sent: bool,
     ) {
         if let Settlement::Answered(answered) = &settlement
-            && !answered.response.outcome.is_ok()
+            && let nacp_proto::Outcome::NotOk { why } = &answered.response.outcome
             && let Some(call) = self.calls.get_mut(&id)
         {
-            call.is_in_doubt |= Failure::read(&answered.response.payload).is_unavailable;
+            let payload = &answered.response.payload;
+            call.is_in_doubt |= Failure::read(payload).is_unavailable
+                || FailureClass::of(why.as_deref(), payload) == FailureClass::NotFound;
         }
         self.settle(io, id, settlement, was_sent);
     }

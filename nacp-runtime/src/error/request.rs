@@ -67,8 +67,8 @@ pub enum RequestError {
     #[error("the request timed out; its last refusal was: {0}")]
     TimedOutAfterRefusal(Rejection),
     /// Under `forever`, the app did not come online within the request's timeout, or else the grace period. The request has not
-    /// started. The text names the app and the last connection error. A load-balanced request fails so at its timeout,
-    /// if no app is online.
+    /// started, although a watch or a job with retries may have had earlier attempts. The text names the app and the last connection
+    /// error. A load-balanced request fails so at its timeout, if no app is online.
     #[error("{0}")]
     Unreachable(Text),
     /// The client's header function has failed with this message, panicked, or taken 10 s. The request was not sent.
