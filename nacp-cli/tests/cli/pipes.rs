@@ -403,6 +403,8 @@ fn sub_with_a_stalled_reader_stays_online_in_bounded_memory_and_counts_missed_ev
         "reader",
         "--json",
     ]);
+    // With an arena for each thread, glibc keeps the buffer's 4 MiB twice if the reading task changes its thread.
+    sub.env("MALLOC_ARENA_MAX", "1");
     let mut child = sub.spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
