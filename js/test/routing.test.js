@@ -586,7 +586,7 @@ const tagged = (tag) => `00000000-0000-8000-8000-0000${tag}`;
 
 for (const [responder, sender, counts] of [["12345678", "12345678", true], ["12345678", "87654321", false], ["00000000", "87654321", true]]) {
   const title = `tagged ${sender} ${counts ? "counts" : "is ignored"} if instance 12345678 has answered with the tag ${responder}`;
-  const request = async (t) => {
+  const sendWork = async (t) => {
     const { app, wire, advance } = await setUp(t);
     const reaching = app.reach("peer");
     const payload = native("1", { instance: "12345678".repeat(4) });
@@ -600,14 +600,14 @@ for (const [responder, sender, counts] of [["12345678", "12345678", true], ["123
   };
 
   test(`9.2.14: an ACK ${title}`, async (t) => {
-    const { wire, link, advance, parentId } = await request(t);
+    const { wire, link, advance, parentId } = await sendWork(t);
     wire.say("ack", { id: tagged(sender), meta: { parentId } });
     await advance(10_001);
     assert.equal(link.state, counts ? "online" : "offline");
   });
 
   test(`9.2.14: a refusal ${title}`, async (t) => {
-    const { wire, call, parentId } = await request(t);
+    const { wire, call, parentId } = await sendWork(t);
     wire.say("response", { id: tagged(sender), meta: { parentId, isOk: false, whyNotOk: "processor-rejected" } });
     await settled();
     assert.equal(call.state, counts ? "processor-rejected" : "pending");

@@ -38,25 +38,6 @@ impl Caller {
         }
     }
 
-    /// As [`settle`](Self::settle), for a request that is not known to be unstarted.
-    pub(super) fn settle_started(
-        &mut self,
-        io: &mut Io,
-        id: CallId,
-        settlement: Settlement,
-        was_sent: bool,
-    ) {
-        if let Settlement::Answered(answered) = &settlement
-            && let nacp_proto::Outcome::NotOk { why } = &answered.response.outcome
-            && let Some(call) = self.calls.get_mut(&id)
-        {
-            let payload = &answered.response.payload;
-            call.is_in_doubt |= Failure::read(payload).is_unavailable
-                || FailureClass::of(why.as_deref(), payload) == FailureClass::NotFound;
-        }
-        self.settle(io, id, settlement, was_sent);
-    }
-
     /// As [`settle`](Self::settle), for a request that has not started.
     pub(super) fn settle_unstarted(
         &mut self,
@@ -102,6 +83,17 @@ impl Caller {
 }
 
 impl Call {
+    /// Records a refusal of a request that is not known to be unstarted, since an earlier instance may have run it.
+    pub(super) fn note_doubt(&mut self, settlement: &Settlement) {
+        if let Settlement::Answered(answered) = settlement
+            && let nacp_proto::Outcome::NotOk { why } = &answered.response.outcome
+        {
+            let payload = &answered.response.payload;
+            self.is_in_doubt |= Failure::read(payload).is_unavailable
+                || FailureClass::of(why.as_deref(), payload) == FailureClass::NotFound;
+        }
+    }
+
     /// A job that is paused before its start has no place in the queue.
     const fn may_be_queued(&self) -> bool {
         self.status.place.is_some() || self.status.is_paused

@@ -304,7 +304,10 @@ impl CallerInputs for Caller {
     }
 
     fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool) {
-        self.settle_started(io, id, settlement, was_sent);
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.note_doubt(&settlement);
+        }
+        self.settle(io, id, settlement, was_sent);
     }
 
     fn handle_unstarted(

@@ -36,10 +36,10 @@ pub(super) struct Seen {
     pub(super) has_refused_part: bool,
     /// Whether the network has held back a copy of its request.
     pub(super) has_late_copy: bool,
-    /// These are set if it happens between the request and the outcome.
-    pub(super) has_lost_link: bool,
     /// Whether it was sent while its worker was disconnecting from its caller, and so must be refused (4.9.2).
     pub(super) crosses_unregister: bool,
+    /// These are set if it happens between the request and the outcome.
+    pub(super) has_lost_link: bool,
     pub(super) has_new_session: bool,
     pub(super) was_offline: bool,
     pub(super) was_queued: bool,

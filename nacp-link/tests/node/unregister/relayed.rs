@@ -220,8 +220,11 @@ fn a_late_ack_of_a_predecessor_does_not_settle_a_replay() {
         say_tagged(&mut world, &z, 9, tag + offset, ack(request));
         // Only a replay that still awaits its ACK times out.
         world.advance(secs(10));
-        let is_online = world.state(0, "z") == Some(LinkState::Online);
-        assert_eq!(is_online, counts, "{is_tagged} {offset}");
+        let state = match counts {
+            true => LinkState::Online,
+            false => LinkState::Offline,
+        };
+        assert_eq!(world.state(0, "z"), Some(state), "{is_tagged} {offset}");
     }
 }
 
