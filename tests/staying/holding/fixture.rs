@@ -56,6 +56,12 @@ pub(super) trait Work {
 #[derive(Clone, Default)]
 pub(super) struct Starts(Arc<Mutex<Vec<u32>>>);
 
+impl Starts {
+    pub(super) fn take(&self) -> Vec<u32> {
+        std::mem::take(&mut self.0.lock().unwrap())
+    }
+}
+
 impl Work for Starts {
     async fn call(&self, n: u32) -> Out {
         self.0.lock().unwrap().push(n);
@@ -152,7 +158,7 @@ impl Site {
     }
 
     pub(super) fn starts(&self) -> Vec<u32> {
-        std::mem::take(&mut self.starts.0.lock().unwrap())
+        self.starts.take()
     }
 
     /// Sends a call, a job or a stream, in turn, for each number.

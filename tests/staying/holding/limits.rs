@@ -1,7 +1,11 @@
 //! How long and how much is held, and what ends the wait.
 
-use nacp::{AppId, SubscribeError};
+use std::sync::Arc;
 
+use nacp::{AppId, SubscribeError};
+use nacp_test_support::network::{Interface, Network};
+
+use super::fixture::{Starts, Work as _};
 use super::*;
 
 #[tokio::test(start_paused = true)]
@@ -45,6 +49,40 @@ async fn a_timeout_of_an_any_client_names_the_connection_error_unless_it_may_hav
     assert_eq!(site.starts(), [100]);
     server.terminate_now();
     assert_eq!(started.await.unwrap(), Err(RequestError::TimedOut));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_started_job_is_not_unreachable_after_a_successor_without_its_handler_has_refused_it() {
+    let network = Arc::<Network>::default();
+    let builder = |app: &str| {
+        NApp::builder(app).listen(app).transport(Interface {
+            network: Arc::clone(&network),
+            app: app.into(),
+        })
+    };
+    let starts = Starts::default();
+    let server = builder("server").handlers(starts.clone().into_handlers());
+    let server = server.start().await.unwrap();
+    let client = builder("client").start().await.unwrap();
+    client.connect("server@server").forever().unwrap();
+    let work = WorkClient::any(&client);
+    work.job(0).await.unwrap();
+
+    // Without its ACK, the same request is replayed to the successor.
+    network.mute("server");
+    let started = spawn(work.job(1).idempotent().timeout(secs(300))).await;
+    assert_eq!(starts.take(), [0, 1]);
+    server.terminate_now();
+    sleep(secs(1)).await;
+    let successor = builder("server").start().await.unwrap();
+    sleep(secs(10)).await;
+    successor.terminate_now();
+    match started.await.unwrap() {
+        Err(RequestError::TimedOutAfterRefusal(refusal)) => {
+            assert_eq!(refusal.why.as_deref(), Some("no-processor"));
+        }
+        other => panic!("{other:?}"),
+    }
 }
 
 #[tokio::test(start_paused = true)]
