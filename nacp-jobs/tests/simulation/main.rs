@@ -42,7 +42,7 @@ fn every_seed_keeps_the_invariants() {
 
 #[test]
 fn every_seed_balances_competing_callers() {
-    run_seeds(generate::contention, &[], &[]);
+    run_seeds(generate::contention, &[85262], &[]);
 }
 
 #[test]

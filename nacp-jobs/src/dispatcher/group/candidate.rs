@@ -25,8 +25,8 @@ pub(super) enum Vacancy {
     #[default]
     Unknown,
     Asked(Outstanding),
-    /// It responds when that changes.
-    Full(Outstanding),
+    /// It responds when a slot has been free for so many milliseconds.
+    Full(Outstanding, u32),
     /// These jobs are on their way back, to go to it.
     Expecting(Vec<CallId>, Instant),
     /// It is not asked until then.

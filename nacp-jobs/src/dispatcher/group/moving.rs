@@ -29,21 +29,21 @@ impl Vacancy {
     pub(super) const fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Expecting(_, until) | Self::Resting(until) => Some(*until),
-            Self::Unknown | Self::Asked(_) | Self::Full(_) | Self::Untold => None,
+            Self::Unknown | Self::Asked(_) | Self::Full(..) | Self::Untold => None,
         }
     }
 
     pub(super) fn forget(&mut self, io: &mut Io, app: &AppId) {
         match std::mem::take(self) {
             Self::Asked(request) => io.abandon(app, &request),
-            Self::Full(request) => io.abandon_call(app, &request),
+            Self::Full(request, _) => io.abandon_call(app, &request),
             Self::Unknown | Self::Expecting(..) | Self::Resting(_) | Self::Untold => {}
         }
     }
 
     fn is_obsolete(&self, cx: &Context<'_>, is_wanted: bool) -> bool {
         match self {
-            Self::Asked(_) | Self::Full(_) => !is_wanted,
+            Self::Asked(_) | Self::Full(..) => !is_wanted,
             Self::Expecting(calls, until) => {
                 *until <= cx.io.now || !calls.iter().any(|id| cx.caller.is_reclaiming(*id))
             }
@@ -55,7 +55,7 @@ impl Vacancy {
 
 impl Candidate {
     pub(super) const fn is_full(&self) -> bool {
-        self.stranded > 0 || matches!(self.vacancy, Vacancy::Full(_))
+        self.stranded > 0 || matches!(self.vacancy, Vacancy::Full(..))
     }
 }
 
@@ -75,26 +75,42 @@ impl Group {
         }
     }
 
-    /// Returns the jobs that could move to a worker, oldest first.
-    fn movable_to(&self, cx: &Context<'_>, app: &AppId) -> impl Iterator<Item = CallId> {
+    /// Returns the jobs that could move to a worker, oldest first, each with how long a slot must have been free for it.
+    fn movable_to(&self, cx: &Context<'_>, app: &AppId) -> impl Iterator<Item = (CallId, u32)> {
+        let has_room = self.room_at(app) > 0;
+        let candidates = self.stranded.iter().take_while(move |_| has_room);
+        candidates.filter_map(move |&id| {
+            let task = self.tasks.get(&id)?;
+            let source = self.workers.get(task.worker()?)?;
+            let can_move = !task.attempts.has(app, Attempt::Declined)
+                && source.presence == Presence::Reachable
+                && cx.caller.is_movable(id);
+            let moves = usize::from(task.moves).min(SLOT_FREE_MS.len() - 1);
+            can_move.then_some((id, SLOT_FREE_MS[moves]))
+        })
+    }
+
+    /// Returns how many stranded jobs a worker may be sent.
+    fn room_at(&self, app: &AppId) -> usize {
         let worker = self
             .workers
             .get(app)
             .filter(|it| it.has_slot() && it.stranded == 0);
         let room = worker.map_or(0, |it| it.at_most.unwrap_or(u64::MAX) - it.load);
-        let can_move = move |id: &CallId| {
-            let task = self
-                .tasks
-                .get(id)
-                .filter(|task| !task.attempts.has(app, Attempt::Declined));
-            let source = task.and_then(|task| self.workers.get(task.worker()?));
-            source.is_some_and(|it| it.presence == Presence::Reachable) && cx.caller.is_movable(*id)
-        };
-        self.stranded
-            .iter()
-            .copied()
-            .filter(can_move)
-            .take(usize::try_from(room).unwrap_or(usize::MAX))
+        usize::try_from(room).unwrap_or(usize::MAX)
+    }
+
+    /// Returns how long a slot of a worker must have been free before any job moves to it.
+    fn shortest_wait(&self, cx: &Context<'_>, app: &AppId) -> Option<u32> {
+        let mut waits = self.movable_to(cx, app).map(|(_, ms)| ms);
+        let mut shortest = waits.next()?;
+        // A long queue is scanned only up to its first job that has never moved.
+        while shortest > SLOT_FREE_MS[0]
+            && let Some(ms) = waits.next()
+        {
+            shortest = shortest.min(ms);
+        }
+        Some(shortest)
     }
 
     /// Asks the workers that could take a stranded job, and keeps later work from taking their slots first.
@@ -104,7 +120,8 @@ impl Group {
         }
         let (mut asked, mut unasked) = (0, Vec::new());
         for app in self.workers.keys().cloned().collect::<Vec<_>>() {
-            let is_wanted = self.movable_to(cx, &app).next().is_some();
+            let wait = self.shortest_wait(cx, &app);
+            let is_wanted = wait.is_some();
             let Some(worker) = self.workers.get_mut(&app) else {
                 continue;
             };
@@ -116,6 +133,11 @@ impl Group {
             if is_wanted && matches!(worker.vacancy, Vacancy::Unknown) {
                 worker.is_held = true;
                 unasked.push((worker.rank, app));
+            } else if let Vacancy::Full(_, asked_ms) = worker.vacancy
+                && let Some(ms) = wait.filter(|ms| *ms < asked_ms)
+            {
+                worker.vacancy.forget(cx.io, &app);
+                self.ask(cx.io, &app, ms);
             }
         }
         unasked.sort_unstable();
@@ -144,7 +166,7 @@ impl Group {
         let purpose = Purpose::Vacancy(self.id, app.clone());
         worker.vacancy = match io.call(purpose, app, wire::LOCATE, payload) {
             Ok(request) if slot_free_ms == 0 => Vacancy::Asked(request),
-            Ok(request) => Vacancy::Full(request),
+            Ok(request) => Vacancy::Full(request, slot_free_ms),
             Err(_) => Vacancy::Resting(io.after(PATIENCE)),
         };
         worker.is_held = matches!(worker.vacancy, Vacancy::Asked(_));
@@ -156,21 +178,24 @@ impl Group {
         app: &AppId,
         settlement: &Settlement,
     ) {
-        let was_asked = self
-            .workers
-            .get(app)
-            .is_some_and(|it| matches!(it.vacancy, Vacancy::Asked(_)));
+        let free_ms = match self.workers.get(app).map(|it| &it.vacancy) {
+            Some(Vacancy::Full(_, ms)) => Some(*ms),
+            _ => None,
+        };
         let vacancy = match lookup::read(settlement).map(|it| (it.free, it.is_accepting)) {
             Some((None, _)) => Vacancy::Untold,
-            Some((Some(0), true)) if was_asked => {
-                let oldest = self.movable_to(cx, app).next();
-                let moves = oldest
-                    .and_then(|id| self.tasks.get(&id))
-                    .map_or(0, |task| usize::from(task.moves));
-                return self.ask(cx.io, app, SLOT_FREE_MS[moves.min(SLOT_FREE_MS.len() - 1)]);
-            }
-            Some((Some(free @ 1..), true)) => {
-                let calls: Vec<_> = self.movable_to(cx, app).take(free).collect();
+            Some((Some(free), true)) if free > 0 || free_ms.is_none() => {
+                let calls: Vec<_> = self
+                    .movable_to(cx, app)
+                    .filter(|(_, ms)| free_ms.is_none_or(|free_ms| *ms <= free_ms))
+                    .map(|(id, _)| id)
+                    .take(free.min(self.room_at(app)))
+                    .collect();
+                if calls.is_empty()
+                    && let Some(ms) = self.shortest_wait(cx, app)
+                {
+                    return self.ask(cx.io, app, ms);
+                }
                 calls.iter().for_each(|id| cx.caller.reclaim(cx.io, *id));
                 Vacancy::Expecting(calls, cx.io.after(PATIENCE))
             }

@@ -168,6 +168,24 @@ fn a_job_does_not_chase_the_gaps_between_the_requests_of_others() {
 }
 
 #[test]
+fn a_job_does_not_share_the_wait_of_an_older_one_that_has_moved() {
+    let mut scenario = stranded(3000, 1000);
+    scenario.cluster.workers = &WORKERS[..3];
+    let third = WORKERS[2];
+    let (name, time) = (JOBS[0], 499);
+    scenario.at(0, third, Action::RemoveHandler { name, time });
+    scenario.job(499, 9000, named(third));
+    // Call 2 moves to the other worker, where this one gets ahead of it.
+    scenario.job(1002, 9000, named(OTHER));
+    scenario.job(2000, 50, dispatched());
+    let world = scenario.run();
+    assert_eq!(
+        [5, 2].map(|call| (world.runs_of(call), world.sends_of(call))),
+        [(vec![(WORKER, 3005)], 2), (vec![(WORKER, 3061)], 3)]
+    );
+}
+
+#[test]
 fn declined_work_waits_for_a_busy_worker_and_holds_up_nothing() {
     let mut scenario = cluster(2);
     scenario.cluster.slots = Some(1);
