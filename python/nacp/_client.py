@@ -97,8 +97,8 @@ def work(
         return Worker(service)
     except BaseException:
         try:
-            if service.is_serving:
-                with contextlib.suppress(Closed):
+            with contextlib.suppress(Closed):
+                if service.needs_drain():
                     service.drain().wait()
         finally:
             service.stop()

@@ -122,10 +122,15 @@ class Service:
             return self.core.connect(self._target, False, self._options.get("forever", False))
         return None
 
-    @property
-    def is_serving(self) -> bool:
-        """Whether jobs may have begun, which they can before the first connection is reported. Only a drain hands them back."""
-        return self._loop is not None
+    def needs_drain(self) -> bool:
+        """Starts no more jobs, and returns whether some may have begun, which they can before the first connection is reported.
+
+        Only a drain hands them back. It is skipped otherwise, because it gives a peer that is silent 1 s to close.
+        """
+        if self._loop is None:
+            return False
+        self.finish_jobs(0).wait()
+        return bool(self._options.get("store") or self.core.links())
 
     def _watchdog(self, runner: str, slots: int, loop: Loop | None) -> Watchdog:
         watchdog = Watchdog(self._limits.kill_after, slots, self._fail, loop)

@@ -107,9 +107,9 @@ def work(
             return Worker(service)
         except BaseException as error:
             try:
-                # A coroutine that is being closed must not wait.
-                if service.is_serving and not isinstance(error, GeneratorExit):
-                    with contextlib.suppress(Closed):
+                with contextlib.suppress(Closed):
+                    # A coroutine that is being closed must not wait.
+                    if not isinstance(error, GeneratorExit) and service.needs_drain():
                         await service.drain()
             finally:
                 service.stop()
