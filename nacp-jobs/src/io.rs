@@ -56,7 +56,7 @@ pub(crate) enum Purpose {
     Declare(AppId),
     Locate(GroupId, AppId),
     Vacancy(GroupId, AppId),
-    Supersede(AppId, JobKey),
+    Supersede(AppId, Box<JobKey>),
     /// A checkpoint or log text on its way to a hub.
     AttemptReport(JobId),
     Hub(HubPurpose),
@@ -68,6 +68,9 @@ pub(crate) enum Purpose {
     /// A request whose response does not matter.
     Probe,
 }
+
+// A value for many watchers puts one in the table for each, and the table keeps that size.
+const _: () = assert!(size_of::<Purpose>() <= 40);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {

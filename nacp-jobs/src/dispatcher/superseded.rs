@@ -93,7 +93,7 @@ fn send(io: &mut Io, worker: &AppId, key: &JobKey) -> Option<Outstanding> {
         key: key.key.clone(),
     });
     let sent = io.call(
-        Purpose::Supersede(worker.clone(), key.clone()),
+        Purpose::Supersede(worker.clone(), Box::new(key.clone())),
         worker,
         wire::SUPERSEDE,
         payload,

@@ -16,9 +16,8 @@ pub(super) struct Sender {
     /// The bytes from `sent` to `written` are these, and then `tail`.
     unsent: VecDeque<Bytes>,
     tail: Vec<u8>,
-    /// The data of undelivered segments, by its offset.
-    lost: SortedMap<u64, Bytes>,
-    lost_bytes: u64,
+    /// `None` until a segment is lost, which most streams never see.
+    lost: Option<Box<Lost>>,
     sent: u64,
     written: u64,
     /// The bytes of the last item.
@@ -29,6 +28,13 @@ pub(super) struct Sender {
     /// A count, since ACKs can leave gaps.
     acknowledged: u64,
     end: Option<(End, Delivery)>,
+}
+
+/// The data of undelivered segments.
+#[derive(Debug, Default)]
+struct Lost {
+    by_offset: SortedMap<u64, Bytes>,
+    bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,11 +98,14 @@ impl Sender {
 
     /// Takes the next span, of at most `max` bytes.
     pub(super) fn next_span(&mut self, max: usize) -> Span {
-        if let Some((offset, mut data)) = self.lost.pop_first() {
+        if let Some(lost) = &mut self.lost
+            && let Some((offset, mut data)) = lost.by_offset.pop_first()
+        {
             if data.len() > max {
-                self.lost.insert(offset + max as u64, data.split_off(max));
+                let rest = data.split_off(max);
+                lost.by_offset.insert(offset + max as u64, rest);
             }
-            self.lost_bytes -= data.len() as u64;
+            lost.bytes -= data.len() as u64;
             return Span {
                 offset,
                 data,
@@ -138,8 +147,9 @@ impl Sender {
     pub(super) fn handle_lost(&mut self, span: Span) {
         self.set_delivery(span.end, Delivery::Due);
         if !span.data.is_empty() {
-            self.lost_bytes += span.data.len() as u64;
-            self.lost.insert(span.offset, span.data);
+            let lost = self.lost.get_or_insert_default();
+            lost.bytes += span.data.len() as u64;
+            lost.by_offset.insert(span.offset, span.data);
         }
     }
 
@@ -163,7 +173,10 @@ impl Sender {
     }
 
     pub(super) fn has_span(&self) -> bool {
-        self.sendable() > 0 || !self.lost.is_empty() || self.due_end().is_some()
+        let has_lost = |lost: &Lost| !lost.by_offset.is_empty();
+        self.sendable() > 0
+            || self.lost.as_deref().is_some_and(has_lost)
+            || self.due_end().is_some()
     }
 
     pub(super) const fn unsent(&self) -> u64 {
@@ -181,8 +194,8 @@ impl Sender {
         self.unsent() + pinned + (self.tail.capacity() - self.tail.len()) as u64
     }
 
-    pub(super) const fn lost_bytes(&self) -> u64 {
-        self.lost_bytes
+    pub(super) fn lost_bytes(&self) -> u64 {
+        self.lost.as_ref().map_or(0, |lost| lost.bytes)
     }
 
     pub(super) const fn last_item(&self) -> u64 {

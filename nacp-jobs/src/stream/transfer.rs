@@ -36,9 +36,8 @@ pub(super) struct Route {
     /// The entries that have a segment to send.
     turns: VecDeque<StreamOwner>,
     flight: Flight,
-    /// Whether the last segment was sent through a gateway, which may drop it.
-    is_relayed: bool,
-    marker: Marker,
+    /// `Some` if the last segment was sent through a gateway, which may drop it.
+    marker: Option<Box<Marker>>,
     pace: Pace,
     /// The largest window that a stream from the app has been widened to.
     widest: u64,
@@ -119,8 +118,10 @@ impl Route {
     /// Notes the present route. A direct connection replaces a gateway without the link going offline.
     fn follow(&mut self, io: &mut Io, app: &AppId, limits: &SegmentLimits) {
         self.flight.follow(limits);
-        if std::mem::replace(&mut self.is_relayed, limits.is_relayed) && !limits.is_relayed {
-            self.marker.stop(io, app);
+        if limits.is_relayed {
+            self.marker.get_or_insert_default();
+        } else if let Some(mut marker) = self.marker.take() {
+            marker.stop(io, app);
         }
     }
 
@@ -173,8 +174,8 @@ impl Streams {
                 Ok(message) => {
                     route.end_turn(&mut self.entries, &content);
                     route.flight.push(io.now, content, message);
-                    if route.is_relayed {
-                        route.marker.handle_sent(io, app);
+                    if let Some(marker) = &mut route.marker {
+                        marker.handle_sent(io, app);
                     }
                     continue;
                 }
@@ -223,16 +224,18 @@ impl Streams {
             return;
         };
         let is_delivered = *settlement == Settlement::Delivered;
-        if is_delivered && route.is_relayed {
+        if is_delivered && route.marker.is_some() {
             route.withdraw_overtaken(io, &mut self.entries, app, token);
         }
         let Some(segment) = route.flight.remove(token) else {
             return;
         };
-        if route.flight.len() == 0 {
-            route.marker.stop(io, app);
-        } else if is_delivered && route.is_relayed {
-            route.marker.handle_acknowledged(io, app, &segment);
+        if let Some(marker) = &mut route.marker {
+            if route.flight.len() == 0 {
+                marker.stop(io, app);
+            } else if is_delivered {
+                marker.handle_acknowledged(io, app, &segment);
+            }
         }
         if is_delivered {
             route.flight.handle_acknowledged(io.now, &segment);
@@ -289,7 +292,9 @@ impl Streams {
             io.abandon(app, &segment.message);
             route.handle_lost(&mut self.entries, segment.content);
         }
-        route.marker.stop(io, app);
+        if let Some(marker) = &mut route.marker {
+            marker.stop(io, app);
+        }
         route.pace.handle_offline(io, app);
     }
 
@@ -306,14 +311,17 @@ impl Streams {
         let Some(route) = self.routes.get_mut(app) else {
             return;
         };
-        let Some(limits) = limits_of(&io.node, app).filter(|limits| limits.is_relayed) else {
-            return route.marker.stop(io, app);
+        let Some(marker) = &mut route.marker else {
+            return;
         };
-        route.marker.back_off(io, app);
+        let Some(limits) = limits_of(&io.node, app).filter(|limits| limits.is_relayed) else {
+            return marker.stop(io, app);
+        };
+        marker.back_off(io, app);
         if route.flight.len() < limits.count
-            && let Some(marker) = Marker::send(io, app)
+            && let Some(message) = Marker::send(io, app)
         {
-            route.flight.push(io.now, Content::Marker, marker);
+            route.flight.push(io.now, Content::Marker, message);
             route.account(&io.node, app);
         }
     }
