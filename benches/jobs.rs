@@ -10,12 +10,7 @@ fn queues(criterion: &mut Criterion) {
         for depth in [1000, 100_000] {
             let mut pair = None;
             group.bench_function(BenchmarkId::from_parameter(depth), |bencher| {
-                let pair = pair.get_or_insert_with(|| {
-                    let mut pair = Pair::new(queue, has_keys, depth);
-                    // The first cycle commits the whole queue. In the warm-up, it would leave each sample a single iteration.
-                    pair.cycle();
-                    pair
-                });
+                let pair = pair.get_or_insert_with(|| Pair::new(queue, has_keys, depth));
                 bencher.iter_custom(|jobs| (0..jobs).map(|_| pair.cycle()).sum());
             });
         }

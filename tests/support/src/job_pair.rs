@@ -75,6 +75,8 @@ impl Pair {
         for _ in 0..=depth {
             pair.submit();
         }
+        // The first cycle commits the whole queue, which takes seconds for a deep one.
+        pair.cycle();
         pair
     }
 
