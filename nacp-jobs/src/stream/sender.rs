@@ -173,10 +173,7 @@ impl Sender {
     }
 
     pub(super) fn has_span(&self) -> bool {
-        let has_lost = |lost: &Lost| !lost.by_offset.is_empty();
-        self.sendable() > 0
-            || self.lost.as_deref().is_some_and(has_lost)
-            || self.due_end().is_some()
+        self.sendable() > 0 || self.lost_bytes() > 0 || self.due_end().is_some()
     }
 
     pub(super) const fn unsent(&self) -> u64 {

@@ -115,6 +115,10 @@ impl Route {
         }
     }
 
+    const fn is_relayed(&self) -> bool {
+        self.marker.is_some()
+    }
+
     /// Notes the present route. A direct connection replaces a gateway without the link going offline.
     fn follow(&mut self, io: &mut Io, app: &AppId, limits: &SegmentLimits) {
         self.flight.follow(limits);
@@ -224,7 +228,7 @@ impl Streams {
             return;
         };
         let is_delivered = *settlement == Settlement::Delivered;
-        if is_delivered && route.marker.is_some() {
+        if is_delivered && route.is_relayed() {
             route.withdraw_overtaken(io, &mut self.entries, app, token);
         }
         let Some(segment) = route.flight.remove(token) else {
