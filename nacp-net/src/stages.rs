@@ -1,5 +1,4 @@
 use std::fmt;
-use std::hint::cold_path;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
@@ -113,10 +112,13 @@ impl Stages {
     /// Reports the stages implied by the peer's first messages, and drops the callback after the register response.
     #[inline]
     pub fn observe(&mut self, messages: &[Inbound]) {
-        if self.on_stage.is_none() && self.on_response.is_none() {
-            return;
+        if self.on_stage.is_some() || self.on_response.is_some() {
+            self.observe_handshake(messages);
         }
-        cold_path();
+    }
+
+    #[cold]
+    fn observe_handshake(&mut self, messages: &[Inbound]) {
         for inbound in messages {
             let Decoded::Message(message) = &inbound.decoded else {
                 continue;

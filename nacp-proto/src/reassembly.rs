@@ -125,6 +125,7 @@ impl Reassembler {
     }
 
     /// When the oldest unfinished message has been without progress for too long.
+    #[inline(never)]
     fn overdue(&self) -> Option<Instant> {
         let oldest = self.unfinished().map(|message| message.progress_at).min()?;
         oldest.checked_add(self.limits.timeout)

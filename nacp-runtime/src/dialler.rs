@@ -7,7 +7,6 @@ pub(crate) mod rests;
 pub(crate) mod round;
 pub(crate) mod supplier;
 
-use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -90,7 +89,11 @@ impl Dialler {
         if self.attempts.is_empty() {
             return None;
         }
-        cold_path();
+        self.remove_attempt(token)
+    }
+
+    #[cold]
+    fn remove_attempt(&mut self, token: Token) -> Option<Arc<Attempt>> {
         self.attempts.remove(&token)
     }
 

@@ -64,6 +64,7 @@ pub(crate) trait DynHandler<H>: Send + Sync {
 }
 
 /// Continues handlers in one task, and then gives a task to each one that is left.
+#[inline(never)]
 fn spawn_shared<H: Host>(host: &Arc<H>, members: Vec<Running>) {
     let (owner, responder) = (Arc::clone(host), Arc::clone(host));
     let respond = move |answers: Answers| {

@@ -180,6 +180,8 @@ fn try_write(stream: &OwnedWriteHalf, bufs: &[IoSlice<'_>]) -> io::Result<usize>
     }
 }
 
+// Out of line, so that the path of plain TCP stays small.
+#[inline(never)]
 fn with_context<R>(cx: Option<&mut Context<'_>>, poll: impl FnOnce(&mut Context<'_>) -> R) -> R {
     match cx {
         Some(cx) => poll(cx),

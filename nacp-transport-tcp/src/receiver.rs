@@ -332,6 +332,12 @@ impl Receiver {
             self.timer = None;
             return Poll::Pending;
         };
+        self.poll_until(due, cx)
+    }
+
+    // Out of line, so that the path of a call stays small.
+    #[inline(never)]
+    fn poll_until(&mut self, due: Instant, cx: &mut Context<'_>) -> Poll<()> {
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(due)));
         loop {
             if timer.deadline() > due {

@@ -1,5 +1,4 @@
 use std::collections::VecDeque;
-use std::hint::cold_path;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
@@ -75,15 +74,19 @@ impl WriteBatch {
             if piece.len() < Self::JOINED {
                 self.join(piece);
             } else {
-                cold_path();
-                self.filled += piece.len() as u64;
-                self.apart.push_back((self.joined.len(), piece.clone()));
+                self.keep_apart(piece);
             }
         }
         if is_last {
             self.messages += 1;
             self.ends.push_back((self.filled, Lane::Bulk));
         }
+    }
+
+    #[cold]
+    fn keep_apart(&mut self, body: &Bytes) {
+        self.filled += body.len() as u64;
+        self.apart.push_back((self.joined.len(), body.clone()));
     }
 
     fn join(&mut self, bytes: &[u8]) {
@@ -122,7 +125,21 @@ impl WriteBatch {
     pub(crate) fn advance(&mut self, count: usize, accepted: &mut Accepted) {
         self.written += count as u64;
         self.joined_at += count;
-        // What reaches beyond a body's offset was taken from that body first.
+        if !self.apart.is_empty() {
+            self.advance_apart();
+        }
+        while let Some(&(_, lane)) = self.ends.front().filter(|(end, _)| *end <= self.written) {
+            accepted.count(lane);
+            self.ends.pop_front();
+        }
+        if self.is_empty() {
+            self.recycle();
+        }
+    }
+
+    /// What reaches beyond a body's offset was taken from that body first.
+    #[inline(never)]
+    fn advance_apart(&mut self) {
         while let Some((offset, body)) = self.apart.front_mut() {
             let taken = self.joined_at.saturating_sub(*offset).min(body.len());
             self.joined_at -= taken;
@@ -131,13 +148,6 @@ impl WriteBatch {
                 break;
             }
             self.apart.pop_front();
-        }
-        while let Some(&(_, lane)) = self.ends.front().filter(|(end, _)| *end <= self.written) {
-            accepted.count(lane);
-            self.ends.pop_front();
-        }
-        if self.is_empty() {
-            self.recycle();
         }
     }
 

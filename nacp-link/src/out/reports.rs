@@ -1,6 +1,5 @@
 //! Counters, log events and reports. A report is built only if the application has enabled it.
 
-use std::hint::cold_path;
 use std::time::Instant;
 
 use nacp_proto::{AppId, Decoded, Encoded, Envelope, Message, MessageId, MessageType, Text};
@@ -55,10 +54,14 @@ impl Out {
         tracing::debug!(target: LOG, ?peer, ?message_type, id = %decoded.envelope().id, from = %decoded.envelope().from, "inbound");
         self.totals.received(message_type);
         if self.interest.contains(Interest::inbound(message_type)) {
-            cold_path();
-            let subject = Box::new(decoded.into());
-            self.report(Report::Inbound { peer, subject });
+            self.report_inbound(peer, decoded);
         }
+    }
+
+    #[cold]
+    fn report_inbound(&mut self, peer: PeerId, decoded: &Decoded) {
+        let subject = Box::new(decoded.into());
+        self.report(Report::Inbound { peer, subject });
     }
 
     pub(crate) fn outbound(&mut self, peer: Option<PeerId>, message: &Message) {

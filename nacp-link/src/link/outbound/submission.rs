@@ -165,10 +165,14 @@ impl Outbound {
 
     #[inline]
     fn ack_timeout(&self, cx: &Context, place: Place) -> Duration {
-        let timeout = cx.config.ack_timeout;
         if cx.state.gateway().is_none() {
-            return timeout;
+            return cx.config.ack_timeout;
         }
+        self.relayed_ack_timeout(cx.config.ack_timeout, place)
+    }
+
+    #[inline(never)]
+    fn relayed_ack_timeout(&self, timeout: Duration, place: Place) -> Duration {
         let record = self.outbox.get(place);
         let bytes = record.map_or(0, |record| record.encoded.len() as u64);
         let unacknowledged = self.outbox.ack_pending().bytes.saturating_add(bytes);
