@@ -61,6 +61,7 @@ async fn open_watch(app: NApp) -> Watch<Bytes, HandlerError> {
 /// A server and its clients take turns on one thread, in virtual time, so that the server's allocations can be counted apart.
 struct Server {
     _app: NApp,
+    value: watch::Sender<Bytes>,
     transport: MemoryTransport,
     runtime: Runtime,
     clients: Runtime,
@@ -79,14 +80,16 @@ impl Server {
         let subscribe = async |value: watch::Sender<Bytes>, _: JobContext, (): ()| {
             Ok::<_, HandlerError>(value.subscribe())
         };
+        let value = watch::Sender::new(VALUE);
         let builder = NApp::builder("server")
             .transport(transport.clone())
             .ability("ping", async |(): ()| Ok::<_, HandlerError>(()))
             .job("echo", echo)
-            .job("value", watched((watch::Sender::new(VALUE), subscribe)))
+            .job("value", watched((value.clone(), subscribe)))
             .listen("server");
         Self {
             _app: runtime.block_on(builder.start()).unwrap(),
+            value,
             transport,
             runtime,
             clients: paused(),
@@ -112,7 +115,10 @@ impl Server {
     {
         self.settle();
         let (_kept, growth): (Vec<_>, Vec<_>) = futures.map(|future| self.run(future)).unzip();
-        (growth.iter().sum::<i64>() + self.settle()) / COUNT
+        let opened = growth.iter().sum::<i64>() + self.settle();
+        // A change puts a message in flight for all watches at once, and tables keep that size.
+        self.value.send_replace(Bytes::from_static(&[8; 100]));
+        (opened + self.settle()) / COUNT
     }
 
     /// Runs a client's future, and returns its output with the server's growth.
