@@ -113,7 +113,7 @@ impl Claims {
     pub(super) fn admit(
         &mut self,
         app: &AppId,
-        share: &Share,
+        share: &mut Share,
         max: MemoryMax,
     ) -> Option<StreamOwner> {
         let first = |is_input| {
@@ -130,13 +130,14 @@ impl Claims {
         let input = first(true).filter(|_| max.allows_hoard(share.hoard.used()));
         let candidates = first(false).into_iter().chain(input);
         let (place, &(owner, size)) = candidates.min_by_key(|(place, _)| place.rank)?;
-        if !max.allows_items_of_app(share.items.used() + size) {
+        let items = share.items.get_or_insert_default();
+        if !max.allows_items_of_app(items.used() + size) {
             return None;
         }
         self.queued.remove(&place.clone());
         self.admitted_bytes += size;
         let claim = Claim::Admitted {
-            _share: share.items.charge(size),
+            _share: items.charge(size),
             wait: None,
         };
         self.all.insert(owner, claim);

@@ -131,7 +131,7 @@ impl Flight {
         self.limit.handle_ack(ack, self.bytes);
     }
 
-    pub(super) const fn follow(&mut self, limits: &SegmentLimits) {
+    pub(super) fn follow(&mut self, limits: &SegmentLimits) {
         if limits.is_relayed {
             self.limit.handle_relayed(limits.payload_bytes);
         } else {

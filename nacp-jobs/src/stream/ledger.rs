@@ -31,8 +31,8 @@ pub(super) struct Share {
     buffered: Account,
     /// The large items that this app's handlers hold for the other.
     pub(super) hoard: Account,
-    /// The full sizes of the large items that the app is sending.
-    pub(super) items: Account,
+    /// The full sizes of the large items that the app is sending. `None` before the first, to keep an idle stream small.
+    pub(super) items: Option<Account>,
 }
 
 /// The bytes of one pair.
@@ -101,12 +101,12 @@ impl Ledger {
     }
 
     /// The app must have a link, whose end removes the share.
-    pub(super) fn share(&mut self, app: &AppId) -> &Share {
+    pub(super) fn share(&mut self, app: &AppId) -> &mut Share {
         self.apps.entry(app.clone()).or_insert_with(|| Share {
             unused_credit: self.unused_credit.part(),
             buffered: self.per_app.part(),
             hoard: self.per_app.part(),
-            items: self.per_app.part(),
+            items: None,
         })
     }
 

@@ -24,14 +24,14 @@ pub(super) struct Limit {
     bytes: u64,
     /// `None` before the connection's first ACK.
     path: Option<Path>,
-    /// `None` until the route has lost a segment.
-    cap: Option<Cap>,
+    /// `None` until the route has lost a segment. Boxed to keep an idle route small.
+    cap: Option<Box<Cap>>,
     /// The bytes that the route is known to buffer. Beyond them, the limit only doubles in a round.
     buffer: u64,
 }
 
 /// A gateway's buffer can overflow before any delay shows, so the rate alone would overflow it in every round.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Cap {
     bytes: u64,
     lowered_at: Instant,
@@ -118,10 +118,10 @@ impl Limit {
     /// `in_flight` is the bytes that were in flight once the lost segment had been sent.
     pub(super) fn handle_loss(&mut self, sent_at: Instant, now: Instant, in_flight: u64) {
         // A smaller flight is not the cause. What was sent before the last reduction does not show whether that was enough.
-        if in_flight > FIRST && self.cap.is_none_or(|cap| sent_at > cap.lowered_at) {
+        if in_flight > FIRST && self.cap.as_ref().is_none_or(|cap| sent_at > cap.lowered_at) {
             let (bytes, lowered_at) = ((in_flight / 2).max(FIRST), now);
             self.bytes = self.bytes.min(bytes);
-            self.cap = Some(Cap { bytes, lowered_at });
+            self.cap = Some(Box::new(Cap { bytes, lowered_at }));
         }
     }
 
@@ -131,7 +131,7 @@ impl Limit {
     }
 
     /// A direct connection has backpressure, so it loses nothing.
-    pub(super) const fn handle_direct(&mut self) {
+    pub(super) fn handle_direct(&mut self) {
         (self.cap, self.buffer) = (None, MAX);
     }
 
