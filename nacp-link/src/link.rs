@@ -123,7 +123,7 @@ impl Link {
     }
 
     /// Follows every change: queues what was held back, wakes a waiting sender, and re-arms the timer.
-    #[inline]
+    #[inline(never)]
     pub(crate) fn update(&mut self, out: &mut Out) {
         self.flush_events(out);
         if self.inbound.next_progress().is_some() {

@@ -1,5 +1,6 @@
 use std::borrow::Borrow;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::hint::cold_path;
 use std::ops::Deref;
 
@@ -10,7 +11,7 @@ use smol_str::SmolStr;
 /// `str`.
 ///
 /// Up to 23 bytes are stored inline; longer strings are reference-counted.
-#[derive(Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Default, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Text(pub(crate) SmolStr);
 
@@ -48,6 +49,21 @@ impl Clone for Text {
             cold_path();
         }
         Self(self.0.clone())
+    }
+}
+
+// Out of line, since a call compares texts in many places and each copy has several branches.
+impl PartialEq for Text {
+    #[inline(never)]
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl Hash for Text {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.hash(state);
     }
 }
 

@@ -184,7 +184,7 @@ impl Receiver {
     }
 
     /// Lets go of what is empty: most connections are idle most of the time.
-    #[inline]
+    #[inline(never)]
     fn rest(&mut self) {
         if self.activity.busy_until().is_some() && self.decoder.poll_timeout().is_none() {
             return;
@@ -204,7 +204,7 @@ impl Receiver {
     }
 
     /// Reads once, and decodes what came.
-    #[inline]
+    #[inline(never)]
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let mut reader = self.shared.reader();
         let stopped = reader.stopped;
@@ -309,7 +309,7 @@ impl Receiver {
         }
     }
 
-    #[inline]
+    #[inline(never)]
     fn take_in(&mut self, bytes: Bytes) {
         let previous = self.batch.messages.last().map(|last| &last.decoded);
         match Message::decode_after(&bytes, previous.or(self.hint.as_deref())) {

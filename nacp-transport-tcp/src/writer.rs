@@ -107,7 +107,7 @@ impl Writer {
         self.sink.take()
     }
 
-    #[inline]
+    #[inline(never)]
     fn poll_write(&mut self, cx: Option<&mut Context<'_>>) -> io::Result<Poll<usize>> {
         // Most batches are one part, and clearing room for many takes longer than laying it out.
         if let Some(joined) = self.batch.as_slice() {
@@ -158,7 +158,7 @@ impl Writer {
     }
 
     /// Makes the next batch: the control lane, then frames of the other until it is full.
-    #[inline]
+    #[inline(never)]
     fn fill(&mut self, outbox: &Outbox) {
         {
             let mut lanes = outbox.lanes();

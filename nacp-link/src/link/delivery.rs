@@ -109,9 +109,23 @@ impl Link {
         self.outbound.has_waiting_sender() || self.inbound.next_progress().is_some()
     }
 
-    /// Returns `false` if nothing waited for the ACK.
+    /// Handles the ids of one ACK. Returns `false` if nothing waited for one of them.
+    #[inline(never)]
+    pub(crate) fn handle_acks(
+        &mut self,
+        first: &MessageId,
+        more: &[MessageId],
+        out: &mut Out,
+    ) -> bool {
+        let mut is_known = true;
+        for id in std::iter::once(first).chain(more) {
+            is_known &= self.handle_ack(id, out);
+        }
+        is_known
+    }
+
     #[inline]
-    pub(crate) fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
+    fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if out::is_aside(id) {
             cold_path();
             if *id == EXPIRY && self.own_peer().is_some() {

@@ -1,7 +1,5 @@
 //! What we ask of the app: requests, signals and subscriptions, and their cancellation (specification, section 8).
 
-use std::hint::cold_path;
-
 use nacp_proto::{Body, MessageId, RequestKind, Signal, Text};
 use nacp_queue::Rank;
 
@@ -46,15 +44,33 @@ impl Link {
             is_movable: true,
         };
         if opens_streams(request.kind, &request.target) && self.exempts_opening() {
-            cold_path();
-            let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
-            self.calls.insert(id.clone(), call);
-            return Ok(id);
+            self.request_exempt(request, call, out)
+        } else if self.cx.session.is_foreign() {
+            self.request_without_options(request, call, out)
+        } else {
+            self.call(request, Rank::Usual, call, out)
         }
-        if !self.cx.session.is_foreign() {
-            return self.call(request, Rank::Usual, call, out);
-        }
-        cold_path();
+    }
+
+    #[cold]
+    fn request_exempt(
+        &mut self,
+        request: &Request,
+        call: Call,
+        out: &mut Out,
+    ) -> Result<MessageId, Refused> {
+        let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
+        self.calls.insert(id.clone(), call);
+        Ok(id)
+    }
+
+    #[cold]
+    fn request_without_options(
+        &mut self,
+        request: &Request,
+        call: Call,
+        out: &mut Out,
+    ) -> Result<MessageId, Refused> {
         let mut body = request.to_body();
         if let Body::Request { options, .. } = &mut body {
             *options = None;

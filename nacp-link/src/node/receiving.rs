@@ -236,13 +236,7 @@ impl Node {
             if *parent_id == RECEIPT {
                 cold_path();
                 self.handle_receipt(peer, key);
-                return false;
-            }
-            let mut is_known = true;
-            for id in std::iter::once(parent_id).chain(more) {
-                is_known &= link.handle_ack(id, &mut self.out);
-            }
-            if !is_known {
+            } else if !link.handle_acks(parent_id, more, &mut self.out) {
                 cold_path();
                 let (kind, reason) = (MessageReport::AckError, Reason::HasNoConsumer);
                 self.out.report_message(kind, Some(peer), reason, decoded);

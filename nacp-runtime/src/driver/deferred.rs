@@ -80,11 +80,9 @@ impl Deferred {
             }
         }
         self.writes.flushes.clear();
-        for (io, how) in &self.writes.closes {
-            cold_path();
-            io.sender.close(*how);
+        if !self.writes.closes.is_empty() {
+            self.close();
         }
-        self.writes.closes.clear();
         if !self.accepted.is_empty() {
             let mut written = take(&mut self.accepted);
             driver.feed(Flush::Into(self), |state, now| {
@@ -108,6 +106,13 @@ impl Deferred {
         }
     }
 
+    #[cold]
+    fn close(&mut self) {
+        for (io, how) in take(&mut self.writes.closes) {
+            io.sender.close(how);
+        }
+    }
+
     #[inline]
     fn is_empty(&self) -> bool {
         self.writes.flushes.is_empty()
@@ -122,7 +127,6 @@ impl Deferred {
         self.wakes.congested.clear();
         let capacities = [
             self.writes.flushes.capacity(),
-            self.writes.closes.capacity(),
             self.writes.carried.capacity(),
             self.queues.capacity(),
             self.wakes.list.capacity(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use nacp_jobs::Effect;
-use nacp_link::{Cause, Event, PeerId};
+use nacp_link::{Cause, Event, PeerId, Requested};
 
 use super::deferred::Deferred;
 use super::{Driver, State, accept, dial, hub, store};
@@ -71,15 +71,7 @@ impl State {
                 }
                 self.pending.tokens.settle(token, settlement, wakes);
             }
-            Event::Request(request) => {
-                let handler = self.handlers.of_request(&request);
-                let value = self.endpoint.node().policy_value(&request.running);
-                let request = self.serving.add_request(now, request);
-                if let Some(value) = value {
-                    request.0.attach(value);
-                }
-                self.start_order.push(handler, request, &mut out.queues);
-            }
+            Event::Request(request) => self.queue_request(now, request, out),
             Event::Notified {
                 stream,
                 from,
@@ -95,6 +87,17 @@ impl State {
             }
             event => self.route_rare_event(event, driver, out),
         }
+    }
+
+    #[inline(never)]
+    fn queue_request(&mut self, now: Instant, request: Requested, out: &mut Deferred) {
+        let handler = self.handlers.of_request(&request);
+        let value = self.endpoint.node().policy_value(&request.running);
+        let request = self.serving.add_request(now, request);
+        if let Some(value) = value {
+            request.0.attach(value);
+        }
+        self.start_order.push(handler, request, &mut out.queues);
     }
 
     // The enums are non-exhaustive, so the compiler demands a last arm. The lint fails if a known variant can reach it.

@@ -50,36 +50,49 @@ impl Outbound {
     }
 
     /// Submits the oldest record of the backlog. Fails with its place if it is too large for the present route.
-    #[inline]
+    #[inline(never)]
     pub(crate) fn submit(
         &mut self,
         cx: &Context,
         peer: &mut Peer,
         out: &mut Out,
     ) -> Result<Submission, Place> {
-        while let Some(next) = self.outbox.peek() {
-            let place = next.place;
-            if next.record.is_cancelled {
-                cold_path();
-                self.outbox.remove(place);
-                continue;
-            }
-            let encoded = self.for_route(cx, next.record, out);
-            let bytes = encoded.len() as u64;
-            if bytes > cx.max_message_bytes() {
-                return Err(place);
-            }
-            if !self.may_submit(cx, next.record.rank, bytes, next.span) {
-                break;
-            }
-            let ignores_window = cx.config.is_strict() && self.has_memory(cx);
-            if !ignores_window && !peer.has_room_for(bytes, &cx.config.legacy) {
-                return Ok(Submission::NoRoom);
-            }
-            self.hand_over(cx, place, encoded, peer, out);
-            return Ok(Submission::Sent);
+        let Some(next) = self.outbox.peek() else {
+            return Ok(Submission::Done);
+        };
+        if next.record.is_cancelled {
+            return self.submit_after_cancelled(cx, peer, out);
         }
-        Ok(Submission::Done)
+        let encoded = self.for_route(cx, next.record, out);
+        let bytes = encoded.len() as u64;
+        if bytes > cx.max_message_bytes() {
+            return Err(next.place);
+        }
+        if !self.may_submit(cx, next.record.rank, bytes, next.span) {
+            return Ok(Submission::Done);
+        }
+        let ignores_window = cx.config.is_strict() && self.has_memory(cx);
+        if !ignores_window && !peer.has_room_for(bytes, &cx.config.legacy) {
+            return Ok(Submission::NoRoom);
+        }
+        self.hand_over(cx, next.place, encoded, peer, out);
+        Ok(Submission::Sent)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn submit_after_cancelled(
+        &mut self,
+        cx: &Context,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) -> Result<Submission, Place> {
+        while let Some(next) = self.outbox.peek()
+            && next.record.is_cancelled
+        {
+            self.outbox.remove(next.place);
+        }
+        self.submit(cx, peer, out)
     }
 
     /// Returns whether ack-pending, the app's deduplication window and its gateway have room for one more record.
