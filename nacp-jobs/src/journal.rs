@@ -1,5 +1,6 @@
 //! Group commit with retry: the changes made during one write form the next (specification, 15.4).
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use nacp_link::Token;
@@ -9,7 +10,6 @@ use crate::effect::Change;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer, backoff};
 use crate::record::{FIELDS, Field, entry_key};
-use crate::sorted::SortedMap;
 
 pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
@@ -35,7 +35,8 @@ pub(crate) enum Waiter {
 #[derive(Debug)]
 struct Batch<W> {
     /// Only the last change to each entry is kept, so a failing store does not make this grow without bound.
-    changes: SortedMap<Vec<u8>, Option<Payload>>,
+    /// A tree, because the keys come in no order and one write can have millions.
+    changes: BTreeMap<Vec<u8>, Option<Payload>>,
     waiters: Vec<W>,
     /// Its success says nothing about the changes that it has overtaken.
     is_partial: bool,
@@ -44,7 +45,7 @@ struct Batch<W> {
 impl<W> Default for Batch<W> {
     fn default() -> Self {
         Self {
-            changes: SortedMap::new(),
+            changes: BTreeMap::new(),
             waiters: Vec::new(),
             is_partial: false,
         }

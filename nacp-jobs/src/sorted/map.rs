@@ -110,13 +110,15 @@ impl<K, V> SortedMap<K, V> {
         if self.chunks.is_empty() {
             *self.chunks = vec![Vec::new()];
         } else if self.chunks[chunk].len() >= chunk_limit(self.chunks.len()) {
-            let half = self.chunks[chunk].len() / 2;
-            let upper = self.chunks[chunk].split_off(half);
-            // Ascending keys never fill the lower half again.
-            self.chunks[chunk].shrink_to(half);
+            let len = self.chunks[chunk].len();
+            // Ascending keys leave full chunks, because a queue moves the whole list whenever its first chunk empties.
+            let is_greatest = index == len && chunk + 1 == self.chunks.len();
+            let kept = if is_greatest { len } else { len / 2 };
+            let upper = self.chunks[chunk].split_off(kept);
+            self.chunks[chunk].shrink_to(kept);
             self.chunks.insert(chunk + 1, upper);
-            if index > half {
-                (chunk, index) = (chunk + 1, index - half);
+            if index >= kept {
+                (chunk, index) = (chunk + 1, index - kept);
             }
         }
         self.len += 1;
@@ -396,13 +398,13 @@ mod tests {
 
     #[test]
     fn every_range_gives_its_entries_from_both_ends() {
-        let keys = || (1..200).step_by(2);
+        let keys = || (1..328).step_by(2);
         let map: SortedMap<_, _> = keys().map(|key| (key, ())).collect();
         assert_eq!(
             Vec::from_iter(map.chunks.iter().map(Vec::len)),
-            [32, 32, 36]
+            [64, 64, 36]
         );
-        let edges = [0..3, 62..68, 126..132, 198..201].into_iter().flatten();
+        let edges = [0..3, 126..132, 254..260, 326..329].into_iter().flatten();
         let bounds = edges.flat_map(|key| [Bound::Included(key), Bound::Excluded(key)]);
         let bounds = bounds.chain([Bound::Unbounded]);
         for start in bounds.clone() {
@@ -417,12 +419,26 @@ mod tests {
     }
 
     #[test]
+    fn only_a_greatest_key_leaves_a_full_chunk_whole() {
+        let lengths_with = |keys: &[i32]| {
+            let mut map: SortedMap<_, _> = (0..64).map(|key| (10 * key, ())).collect();
+            map.extend(keys.iter().map(|key| (*key, ())));
+            assert!(map.keys().is_sorted());
+            Vec::from_iter(map.chunks.iter().map(Vec::len))
+        };
+        assert_eq!(lengths_with(&[700]), [64, 1]);
+        assert_eq!(lengths_with(&[700, 699, 698]), [32, 34, 1]);
+        assert_eq!(lengths_with(&[305]), [33, 32]);
+        assert_eq!(lengths_with(&[315]), [32, 33]);
+    }
+
+    #[test]
     fn memory_follows_the_length() {
         let mut map: SortedMap<_, _> = (0..2048).map(|key| (key, ())).collect();
         assert_eq!(capacity(&map), 2048);
         for key in (0..2048).filter(|key| key % 32 != 0) {
             map.remove(&key);
         }
-        assert_eq!((map.len(), capacity(&map)), (64, 323));
+        assert_eq!((map.len(), capacity(&map)), (64, 416));
     }
 }
