@@ -35,7 +35,7 @@ pub(crate) enum Waiter {
 #[derive(Debug)]
 struct Batch<W> {
     /// Only the last change to each entry is kept, so a failing store does not make this grow without bound.
-    /// A tree, because the keys come in no order and one write can have millions.
+    /// A B-tree, because keys are inserted in random order and a batch can hold millions.
     changes: BTreeMap<Vec<u8>, Option<Payload>>,
     waiters: Vec<W>,
     /// Its success says nothing about the changes that it has overtaken.

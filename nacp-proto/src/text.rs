@@ -60,6 +60,7 @@ impl PartialEq for Text {
     }
 }
 
+// Not derived, because Clippy rejects that beside a manual `PartialEq`.
 impl Hash for Text {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {

@@ -79,6 +79,7 @@ impl Outbound {
         Ok(Submission::Sent)
     }
 
+    /// Removes all cancelled records at the front, so it recurses only once. Out of line, so that `submit` has no loop.
     #[cold]
     #[inline(never)]
     fn submit_after_cancelled(
