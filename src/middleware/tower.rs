@@ -18,8 +18,11 @@ type Boxed = Box<dyn Error + Send + Sync>;
 /// Makes middleware of a tower `Layer` that applies only to calls, as in `.wrap(from_call_layer(ConcurrencyLimitLayer::new(8)))`.
 ///
 /// Jobs, streams and watches bypass it, so they neither use up its limits nor run into its timeouts. A call that `load_shed`
-/// rejects is [refused as unavailable](Incoming::shed), and moves to another server. One that is
-/// [skipped](Incoming::skipped) leaves the layer's queues at once. Otherwise it is as [`from_layer`].
+/// rejects is [refused as unavailable](Incoming::shed), and moves to another server. Otherwise it is as [`from_layer`].
+///
+/// A call that is [skipped](Incoming::skipped) ends at once, and its future is dropped, so it stops waiting for a layer such as
+/// `concurrency_limit`. If it is already in a `buffer`, it keeps its slot there until the buffer's worker reaches it. The worker
+/// then discards it without running the handler.
 pub fn from_call_layer<L, S>(
     layer: L,
 ) -> impl Fn(Incoming) -> BoxFuture<'static, Result<Payload, HandlerError>>
