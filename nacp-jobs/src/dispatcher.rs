@@ -4,7 +4,7 @@ mod group;
 mod hash;
 mod superseded;
 
-use std::fmt;
+use std::fmt::Debug;
 
 use hashbrown::HashMap;
 use nacp_link::{Cause, LinkChange, LinkState, Settlement};
@@ -44,7 +44,7 @@ impl Parts<'_> {
 }
 
 /// What the endpoint passes to its dispatcher. As a trait object, that is linked only into programs that dispatch.
-pub(crate) trait DispatcherInputs: Send + Sync {
+pub(crate) trait DispatcherInputs: Debug + Send + Sync {
     fn submit(
         &mut self,
         parts: &mut Parts<'_>,
@@ -88,13 +88,6 @@ pub(crate) trait DispatcherInputs: Send + Sync {
         key: &JobKey,
         settlement: &Settlement,
     );
-}
-
-/// The machine's own `Debug` would be compiled and linked although nothing prints it.
-impl fmt::Debug for dyn DispatcherInputs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Dispatcher").finish_non_exhaustive()
-    }
 }
 
 #[derive(Debug, Default)]

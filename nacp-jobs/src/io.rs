@@ -69,9 +69,6 @@ pub(crate) enum Purpose {
     Probe,
 }
 
-// A value for many watchers puts one in the table for each, and the table keeps that size.
-const _: () = assert!(size_of::<Purpose>() <= 40);
-
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     Retention,

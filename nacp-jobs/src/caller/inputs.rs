@@ -1,13 +1,13 @@
 //! The events and timers that an endpoint passes to its caller.
 
-use std::fmt;
+use std::fmt::Debug;
 
 use nacp_proto::Text;
 
 use super::*;
 
 /// Every endpoint routes these. As a trait object, the caller is linked only into the programs that submit jobs.
-pub(crate) trait CallerInputs: Send + Sync {
+pub(crate) trait CallerInputs: Debug + Send + Sync {
     /// Returns the caller, for the commands of the application and the dispatcher.
     fn commands(&mut self) -> &mut Caller;
 
@@ -72,12 +72,6 @@ pub(crate) trait CallerInputs: Send + Sync {
         failure: Option<Undelivered>,
         was_sent: bool,
     );
-}
-
-impl fmt::Debug for dyn CallerInputs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Caller").finish_non_exhaustive()
-    }
 }
 
 impl CallerInputs for Caller {

@@ -1,6 +1,6 @@
 //! What an endpoint needs of its holder.
 
-use std::fmt;
+use std::fmt::Debug;
 use std::time::Instant;
 
 use nacp_link::{Event, Refused, Request, StreamId, Token};
@@ -13,7 +13,7 @@ use crate::ids::HoldId;
 use crate::io::Io;
 
 /// Every endpoint routes these. As a trait object, the holder is linked only into the programs that begin a hold.
-pub(crate) trait HolderInputs: Send + Sync {
+pub(crate) trait HolderInputs: Debug + Send + Sync {
     /// Returns the holder, for the commands that not every program has.
     fn commands(&mut self) -> &mut Holder;
 
@@ -71,10 +71,4 @@ pub(crate) trait HolderInputs: Send + Sync {
 
     /// Sends what can leave. The node's events must have been handled, so that all that has returned is in its place.
     fn advance(&mut self, io: &mut Io, caller: Option<&mut (dyn CallerInputs + 'static)>);
-}
-
-impl fmt::Debug for dyn HolderInputs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Holder").finish_non_exhaustive()
-    }
 }

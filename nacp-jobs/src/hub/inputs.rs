@@ -1,6 +1,6 @@
 //! What an endpoint needs of its hub.
 
-use std::fmt;
+use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Event, Requested, Settlement};
@@ -17,7 +17,7 @@ use crate::status::JobInfo;
 use crate::wire::{Control, Locate};
 
 /// The endpoint holds its hub as this trait object, so a program that never starts one links none of its code.
-pub(crate) trait HubInputs: Send + Sync {
+pub(crate) trait HubInputs: Debug + Send + Sync {
     fn owns(&self, name: &str) -> bool;
 
     fn store_error(&self) -> Option<&str>;
@@ -93,11 +93,4 @@ pub(crate) trait HubInputs: Send + Sync {
 
     /// Does the work that the inputs since the last call have made possible.
     fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&SortedSet<AppId>>);
-}
-
-/// The machine's own `Debug` would be compiled and linked although nothing prints it.
-impl fmt::Debug for dyn HubInputs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Hub").finish_non_exhaustive()
-    }
 }

@@ -383,7 +383,7 @@ impl Readers {
             return;
         };
         reader.is_status_in_flight = false;
-        if settlement.undelivered() == Some(Undelivered::Evicted) {
+        if let Some(Undelivered::Evicted | Undelivered::Timeout) = settlement.undelivered() {
             (reader.is_status_due, reader.next_part) = (true, None);
             return self.retry_later(io, id);
         }

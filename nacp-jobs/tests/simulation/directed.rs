@@ -6,6 +6,7 @@ mod dispatching;
 mod formats;
 mod outages;
 mod reservations;
+mod statuses;
 mod workers;
 
 use std::time::Duration;

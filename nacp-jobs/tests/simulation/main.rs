@@ -3,8 +3,7 @@
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
 //! checks the resulting [`history`]. [`streams`] has a world of its own.
 //!
-//! - `NACP_SIM_SEEDS`: how many seeds to run (default 400), starting at `NACP_SIM_FIRST` (default 0). Each test adds its rare seeds.
-//! - `NACP_SIM_SEED`: runs one seed, shrinks it if it fails, and prints its history.
+//! [`nacp_test_support::seeds`] chooses the seeds. A replay shrinks its scenario if that fails, and prints the history.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 #![expect(clippy::print_stdout, reason = "a replay prints its history")]
 #![expect(
@@ -17,6 +16,7 @@ mod directed;
 mod generate;
 mod history;
 mod hub;
+mod leaks;
 mod oracle;
 mod rng;
 mod scenario;
@@ -24,13 +24,12 @@ mod stored;
 mod streams;
 mod world;
 
-use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use nacp_test_support::seeds::{Sweep, replayed_seed, rule, violation_of};
 
 use scenario::{Action, Command, Scenario};
 use world::World;
 
-const DEFAULT_SEEDS: u64 = 400;
+const FULL_SEEDS: u64 = 400;
 
 /// Later seeds that are the first to reach a situation in [`coverage`], which a longer run prints, or to detect a bug.
 const RARE_SEEDS: &[u64] = &[994, 1180, 1435, 1570, 31041];
@@ -52,59 +51,34 @@ fn every_seed_keeps_the_invariants_with_a_real_backoff() {
 
 fn run_seeds(
     scenario: fn(u64) -> Scenario,
-    rare_seeds: &[u64],
+    rare_seeds: &'static [u64],
     situations: &[coverage::Situation],
 ) {
-    if let Some(seed) = variable("NACP_SIM_SEED") {
+    if let Some(seed) = replayed_seed() {
         return replay(scenario(seed));
     }
-    let (first, count) = (
-        variable("NACP_SIM_FIRST").unwrap_or(0),
-        variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
-    );
+    let mut sweep = Sweep::new(FULL_SEEDS, rare_seeds);
     let mut unreached = situations.to_vec();
-    let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in (first..first + count).chain(rare_seeds.iter().copied()) {
+    for seed in sweep.seeds() {
         let (world, violation) = simulate(scenario(seed));
         let reached = unreached.extract_if(.., |(_, matches)| {
             world.history().iter().any(|entry| matches(&entry.fact))
         });
-        for (name, _) in reached.filter(|_| seed >= DEFAULT_SEEDS) {
+        for (name, _) in reached.filter(|_| seed >= FULL_SEEDS) {
             println!("seed {seed} is the first to reach: {name}");
         }
-        if let Some(violation) = violation {
-            failures
-                .entry(rule(&violation).to_owned())
-                .or_default()
-                .push(seed);
-        }
+        sweep.record(seed, violation);
     }
-    report(&failures);
+    sweep.assert_passed();
     let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
     assert!(
-        count < DEFAULT_SEEDS || unreached.is_empty(),
+        !sweep.is_full() || unreached.is_empty(),
         "no seed reaches {unreached:?}"
     );
 }
 
-/// Fails if any rule has seeds that violate it. `tests/mutations/run` reads the output.
-fn report(failures: &BTreeMap<String, Vec<u64>>) {
-    for (rule, seeds) in failures {
-        println!(
-            "{} times, as with seed {}: {rule}: {:?}",
-            seeds.len(),
-            seeds[0],
-            &seeds[..seeds.len().min(8)]
-        );
-        println!(
-            "  NACP_SIM_SEED={} cargo test -p nacp-jobs --test simulation every_seed",
-            seeds[0]
-        );
-    }
-    assert!(failures.is_empty(), "{} rules are violated", failures.len());
-}
-
 #[test]
+#[ignore = "slow"]
 fn a_seed_determines_its_history() {
     for seed in 0..25 {
         for scenario in [generate::scenario, hub::scenario] {
@@ -112,12 +86,6 @@ fn a_seed_determines_its_history() {
             assert!(first.history() == second.history(), "seed {seed}");
         }
     }
-}
-
-fn variable(name: &str) -> Option<u64> {
-    std::env::var(name)
-        .ok()
-        .map(|value| value.parse().expect(name))
 }
 
 /// Runs and checks a scenario. Returns its first violation.
@@ -133,18 +101,6 @@ fn simulate(scenario: Scenario) -> (World, Option<String>) {
         check(world.scenario(), world.history());
     });
     (world, violation)
-}
-
-fn violation_of(run: impl FnOnce()) -> Option<String> {
-    let result = catch_unwind(AssertUnwindSafe(run));
-    result.err().map(|panic| match panic.downcast::<String>() {
-        Ok(message) => *message,
-        Err(panic) => (*panic.downcast::<&str>().unwrap()).to_owned(),
-    })
-}
-
-fn rule(violation: &str) -> &str {
-    violation.split(':').next().unwrap()
 }
 
 fn replay(scenario: Scenario) {

@@ -28,38 +28,31 @@ mod watches;
 mod windows;
 mod world;
 
-use std::collections::BTreeMap;
+use nacp_test_support::seeds::{Sweep, replayed_seed};
 
-use crate::{DEFAULT_SEEDS, report, rule, variable, violation_of};
+use crate::FULL_SEEDS;
 use world::World;
 
-/// Later seeds that have found a bug, or reach a rare case.
-const RARE_SEEDS: [u64; 3] = [24846, 75128, 79922];
+/// Seeds that have found a bug, or reach a rare case.
+const RARE_SEEDS: [u64; 4] = [78, 24846, 75128, 79922];
 
 #[test]
 fn every_seed_completes_its_streams() {
-    if let Some(seed) = variable("NACP_SIM_SEED") {
+    if let Some(seed) = replayed_seed() {
         return World::new(seed, true).run();
     }
-    let first = variable("NACP_SIM_FIRST").unwrap_or(0);
-    let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let mut sweep = Sweep::new(FULL_SEEDS, &RARE_SEEDS);
     let mut unreached = coverage::SITUATIONS.to_vec();
-    let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in (first..first + count).chain(RARE_SEEDS) {
+    for seed in sweep.seeds() {
         let mut world = World::new(seed, false);
-        if let Some(violation) = violation_of(|| world.run()) {
-            failures
-                .entry(rule(&violation).to_owned())
-                .or_default()
-                .push(seed);
-        }
+        sweep.run(seed, || world.run());
         let env = &world.env;
         unreached.retain(|(_, matches)| !env.jobs.iter().any(|job| matches(&env.setup, job)));
     }
-    report(&failures);
+    sweep.assert_passed();
     let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
     assert!(
-        count < DEFAULT_SEEDS || unreached.is_empty(),
+        !sweep.is_full() || unreached.is_empty(),
         "no seed reaches {unreached:?}"
     );
 }

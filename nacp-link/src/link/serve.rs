@@ -211,8 +211,15 @@ impl Link {
             payload: payload.clone(),
             options: Some(Box::new(options)),
         };
+        // An overflow policy can lose a status or its response, and the call would then stay open as long as the link. The limit
+        // outlasts a disconnect. A part has none, because its reader may take any time.
+        let config = &self.cx.config;
+        let limit = config
+            .reconnect_grace
+            .saturating_add(config.response_timeout);
         let call = Call {
             token,
+            deadline: out.after(limit).filter(|_| what == Tell::State),
             ..Call::internal(CallKind::Ability)
         };
         self.call(body, Rank::Usual, call, out).map(drop)

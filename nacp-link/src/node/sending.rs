@@ -275,7 +275,8 @@ impl Node {
 
     /// Sends a partial result or status reliably, in order with the job's progress. The token settles as
     /// [`Settlement::Answered`](crate::Settlement::Answered) when the caller has consumed it. A foreign app receives a
-    /// partial result as a progress update.
+    /// partial result as a progress update. A status settles as `timeout` if it has no response within the grace period plus the
+    /// response timeout.
     ///
     /// # Errors
     /// As [`process`](Self::process); `refused` for a status to a foreign app.

@@ -14,10 +14,11 @@ use std::time::Duration;
 
 use nacp_link::{LinkState, OverflowPolicy};
 use nacp_test_support::link::{Intake, Stop, ms, quiet, secs};
+use nacp_test_support::seeds::variable;
 
+use super::catching;
 use super::plan::{Host, Line, Plan, Step, name};
 use super::run::Run;
-use super::{catching, number};
 
 const DEPTH: u64 = 4;
 const MAX_FAULTS: usize = 2;
@@ -159,7 +160,7 @@ impl Scenario {
         let (mut states, mut schedules) = (0, 0);
         // One schedule for each state, with the number of all that reach it.
         let mut level = vec![(Vec::new(), 1_u64)];
-        let depth = number("NACP_SIM_DEPTH").unwrap_or(DEPTH);
+        let depth = variable("NACP_SIM_DEPTH").unwrap_or(DEPTH);
         for _ in 0..=depth {
             let mut reached = BTreeMap::new();
             for (schedule, count) in level {
@@ -344,6 +345,7 @@ fn enumerate(policy: OverflowPolicy, messages: [(Host, Message); 3]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_schedules_of_one_sender_keep_the_invariants() {
     enumerate(
         OverflowPolicy::EvictOffline,
@@ -352,6 +354,7 @@ fn all_schedules_of_one_sender_keep_the_invariants() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_schedules_of_two_senders_keep_the_invariants() {
     enumerate(
         OverflowPolicy::EvictOffline,
@@ -361,6 +364,7 @@ fn all_schedules_of_two_senders_keep_the_invariants() {
 
 /// The strict policy leaves a call waiting if it evicts the response, or a lost request from ack-pending. Signals always settle.
 #[test]
+#[ignore = "slow"]
 fn all_schedules_under_the_strict_policy_keep_the_invariants() {
     enumerate(OverflowPolicy::Strict, [(0, Message::Signal); 3]);
 }

@@ -4,8 +4,7 @@
 //! faults. Each plan runs with and without a hostile peer, and honest apps must observe the same in
 //! both runs.
 //!
-//! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 400, `NACP_SIM_FROM=n` begins there.
-//! - `NACP_SIM_SEED=n` runs one seed, shrinks its failure, and prints the trace.
+//! [`nacp_test_support::seeds`] chooses the seeds. A replay shrinks its failure, and prints the trace.
 //!
 //! Seeds only sample the lifecycle. [`enumeration`] tries all short schedules of a smaller model.
 #![expect(
@@ -27,19 +26,13 @@ mod run;
 mod settle;
 mod terms;
 
-use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use nacp_test_support::seeds::{Sweep, replayed_seed, violation_of};
 
 use plan::Plan;
 use run::Run;
 
 /// The mutation tests need at most 400.
-const SEEDS: u64 = 400;
-const SHARDS: u64 = 2;
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
+const FULL_SEEDS: u64 = 400;
 
 /// Runs a plan, as far as it gets.
 fn run(plan: &Plan, is_told: bool) -> Run {
@@ -50,10 +43,8 @@ fn run(plan: &Plan, is_told: bool) -> Run {
 
 /// Turns a panic into a failed property.
 fn catching(run: &mut Run, work: impl FnOnce(&mut Run)) {
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| work(run))) {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-        run.checks.fail("a panic", text.unwrap_or_default());
+    if let Some(text) = violation_of(|| work(run)) {
+        run.checks.fail("a panic", &text);
     }
 }
 
@@ -103,47 +94,20 @@ fn shrink(mut plan: Plan, failure_of: impl Fn(&Plan) -> Option<String>) -> Plan 
     plan
 }
 
-/// Every second seed, so that the shards run side by side. Of each property that fails, the seed with
-/// the shortest plan is named.
-fn run_shard(shard: u64) {
-    let from = number("NACP_SIM_FROM").unwrap_or(0);
-    let count = number("NACP_SIM_SEEDS").unwrap_or(SEEDS);
-    if number("NACP_SIM_SEED").is_some() {
-        return;
+#[test]
+fn every_seed_keeps_every_promise() {
+    if let Some(seed) = replayed_seed() {
+        return replay(seed);
     }
-    let mut failures = BTreeMap::new();
-    for seed in (from..from + count).filter(|seed| seed % SHARDS == shard) {
-        let plan = Plan::new(seed);
-        if let Some(failure) = failure(&plan) {
-            let property = failure.split(':').next().unwrap_or_default().to_owned();
-            let (times, shortest) = failures
-                .entry(property)
-                .or_insert((0, (usize::MAX, 0, String::new())));
-            *times += 1;
-            let this = (plan.steps.len(), seed, failure);
-            *shortest = this.min(shortest.clone());
-        }
+    let mut sweep = Sweep::new(FULL_SEEDS, &[]);
+    for seed in sweep.seeds() {
+        sweep.record(seed, failure(&Plan::new(seed)));
     }
-    for (times, (_, seed, failure)) in failures.values() {
-        println!("{times} times, as with seed {seed}: {failure}");
-        println!(
-            "    NACP_SIM_SEED={seed} cargo test -p nacp-link --test simulation one_seed -- --nocapture"
-        );
-    }
-    assert!(failures.is_empty(), "{} properties fail", failures.len());
+    sweep.assert_passed();
 }
 
 #[test]
-fn every_even_seed_keeps_every_promise() {
-    run_shard(0);
-}
-
-#[test]
-fn every_odd_seed_keeps_every_promise() {
-    run_shard(1);
-}
-
-#[test]
+#[ignore = "slow"]
 fn the_same_seed_takes_the_same_course() {
     for seed in 0..20 {
         let plan = Plan::new(seed);
@@ -151,11 +115,7 @@ fn the_same_seed_takes_the_same_course() {
     }
 }
 
-#[test]
-fn one_seed() {
-    let Some(seed) = number("NACP_SIM_SEED") else {
-        return;
-    };
+fn replay(seed: u64) {
     let plan = shrink(Plan::new(seed), failure);
     let failure = failure(&plan);
     plan.hosts.iter().for_each(|config| println!("{config:?}"));

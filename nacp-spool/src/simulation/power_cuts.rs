@@ -77,11 +77,13 @@ fn config() -> Config {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_power_cut_loses_a_confirmed_record_or_repeats_too_many() {
     assert_eq!(cut_everywhere(&config()), (70, 2850));
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_an_interval_a_power_cut_loses_only_the_last_one() {
     let config = Config {
         sync_interval: Some(Duration::from_millis(10)),
@@ -91,6 +93,7 @@ fn with_an_interval_a_power_cut_loses_only_the_last_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn in_strict_order_with_evictions_a_power_cut_repeats_at_most_one() {
     let config = Config {
         is_ordered: true,

@@ -11,6 +11,7 @@
     reason = "this is not a published API, and which lints apply depends on the features"
 )]
 
+pub mod alarm;
 #[cfg(all(feature = "apps", target_os = "linux"))]
 pub mod chaos;
 #[cfg(feature = "servers")]
@@ -44,6 +45,7 @@ pub mod postgres;
 pub mod process;
 #[cfg(feature = "apps")]
 pub mod proxy;
+pub mod seeds;
 pub mod stopwatch;
 #[cfg(feature = "jobs")]
 pub mod stream_peer;

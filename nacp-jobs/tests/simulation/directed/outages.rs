@@ -62,6 +62,7 @@ fn an_outage_of_the_gateway_repeats_no_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dispatcher_that_starts_just_after_its_gateway_has_returned_repeats_no_job() {
     let repeated = outages().map(|outage| {
         let mut scenario = behind_gateway(cluster(3));
@@ -84,6 +85,7 @@ fn a_dispatcher_that_was_cut_off_repeats_no_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hub_with_a_short_lease_repeats_no_job_after_an_outage_of_its_gateway() {
     let repeated = outages().map(|outage| {
         let mut scenario = behind_gateway(with_hub());

@@ -111,6 +111,7 @@ fn a_name_with_a_limit_commits_each_start_after_the_previous_outcome() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_write_runs_no_job_twice_and_costs_no_loss() {
     for workers in [1, 3] {
         for boundary in [

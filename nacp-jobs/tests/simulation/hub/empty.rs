@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use nacp_jobs::{BulkAction, JobOptions, JobQuery, JobStage, Upload, wire};
 use nacp_link::Answer;
+use nacp_test_support::seeds::Sweep;
 
 use super::retention::{hub, in_batch};
 use super::rig::{Hub, add, encode};
 use crate::rng::Rng;
-use crate::variable;
 
 impl Hub {
     fn submit_empty(&mut self, name: &str, options: JobOptions) {
@@ -167,12 +167,16 @@ fn pipeline(seed: u64, is_empty: bool) -> Vec<Vec<JobStage>> {
 #[test]
 fn every_seed_treats_an_empty_step_as_one_whose_job_succeeds() {
     let mut reached = Vec::new();
-    for seed in 0..variable("NACP_SIM_SEEDS").unwrap_or(100) {
+    let sweep = Sweep::new(100, &[]);
+    for seed in sweep.seeds() {
         let stages = pipeline(seed, true);
         assert_eq!(stages, pipeline(seed, false), "seed {seed}");
         reached.extend(stages.into_iter().flatten());
     }
     for stage in [JobStage::Delayed, JobStage::Succeeded, JobStage::Failed] {
-        assert!(reached.contains(&stage), "no job is {stage:?}");
+        assert!(
+            !sweep.is_full() || reached.contains(&stage),
+            "no job is {stage:?}"
+        );
     }
 }

@@ -1,19 +1,19 @@
 //! Batches that are submitted again and again, with dependencies, an archive, a store that fills up, and crashes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use nacp_jobs::{BulkAction, HubConfig, JobOptions, JobQuery, JobSelection, wire};
 use nacp_link::Answer;
+use nacp_test_support::seeds::Sweep;
 
 use super::batches::Oracle;
 use super::rig::{Hub, LINGER, add_with, encode};
 use crate::rng::Rng;
-use crate::{report, rule, variable, violation_of};
 
 /// Fewer than elsewhere, because each checks the whole store a hundred times.
-const DEFAULT_SEEDS: u64 = 120;
+const FULL_SEEDS: u64 = 120;
 
 const BATCHES: [&str; 3] = ["may", "june", "july"];
 const RETENTION: u64 = 20;
@@ -192,25 +192,14 @@ fn a_loss_stands_if_its_job_is_deleted_or_expires_before_its_return_is_committed
 
 #[test]
 fn every_seed_keeps_the_batches_of_a_hub_truthful_and_frees_its_store() {
-    let (first, count) = match variable("NACP_SIM_SEED") {
-        Some(seed) => (seed, 1),
-        None => (
-            variable("NACP_SIM_FIRST").unwrap_or(0),
-            variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
-        ),
-    };
-    let (mut failures, mut reached) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-    for seed in first..first + count {
+    let mut sweep = Sweep::new(FULL_SEEDS, &[]);
+    let mut reached = BTreeSet::new();
+    for seed in sweep.seeds() {
         let mut pipeline = Pipeline::new(seed);
-        if let Some(violation) = violation_of(|| pipeline.run()) {
-            failures
-                .entry(rule(&violation).to_owned())
-                .or_default()
-                .push(seed);
-        }
+        sweep.run(seed, || pipeline.run());
         reached.extend(pipeline.oracle.reached);
     }
-    report(&failures);
+    sweep.assert_passed();
     let all = [
         "a crash in a full store",
         "a dependency is met",
@@ -219,7 +208,7 @@ fn every_seed_keeps_the_batches_of_a_hub_truthful_and_frees_its_store() {
         "losses are stored ahead",
     ];
     assert!(
-        count < DEFAULT_SEEDS || reached == all.into(),
+        !sweep.is_full() || reached == all.into(),
         "the seeds reach only {reached:?}"
     );
 }

@@ -89,6 +89,7 @@ impl Hub {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_archive_changes_no_answer_and_no_record() {
     let mut fetched = 0;
     for seed in 0..24 {

@@ -7,18 +7,18 @@ mod peer;
 mod plan;
 mod server;
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use nacp_test_support::seeds::{Sweep, replayed_seed};
+
 use crate::rng::Rng;
-use crate::{report, rule, variable, violation_of};
 use oracle::Oracle;
 use peer::Peer;
 use plan::{Conduct, Plan};
 use server::Server;
 
 /// A seed moves megabytes, so there are fewer than in the other simulations.
-const DEFAULT_SEEDS: u64 = 100;
+const FULL_SEEDS: u64 = 100;
 const ROUND: Duration = Duration::from_millis(25);
 const MAX_ROUNDS: u64 = 4800;
 
@@ -99,32 +99,23 @@ impl Crowd {
 
 #[test]
 fn every_seed_spares_the_bystanders_of_hostile_peers() {
-    let one = variable("NACP_SIM_SEED");
-    let first = one.or_else(|| variable("NACP_SIM_FIRST")).unwrap_or(0);
-    let count = one.map_or_else(
-        || variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
-        |_| 1,
-    );
-    let (mut failures, mut longest_wait) = (BTreeMap::<_, Vec<_>>::new(), 0);
-    for seed in first..first + count {
+    let is_traced = replayed_seed().is_some();
+    let mut sweep = Sweep::new(FULL_SEEDS, &[]);
+    let mut longest_wait = 0;
+    for seed in sweep.seeds() {
         let mut rng = Rng::new(seed);
         let (memory_max, plans) = plan::generate(&mut rng);
-        if one.is_some() {
+        if is_traced {
             println!("memory_max {memory_max}: {plans:?}");
         }
         let mut crowd = Crowd::new(rng, memory_max, plans);
-        crowd.is_traced = one.is_some();
-        if let Some(violation) = violation_of(|| crowd.run()) {
-            failures
-                .entry(rule(&violation).to_owned())
-                .or_default()
-                .push(seed);
-        }
+        crowd.is_traced = is_traced;
+        sweep.run(seed, || crowd.run());
         longest_wait = longest_wait.max(crowd.oracle.longest_wait);
     }
-    report(&failures);
+    sweep.assert_passed();
     assert!(
-        count < DEFAULT_SEEDS || ROUND * longest_wait > Duration::from_secs(1),
+        !sweep.is_full() || ROUND * longest_wait > Duration::from_secs(1),
         "no seed has an item wait for a reservation to lapse"
     );
 }

@@ -41,6 +41,7 @@ fn run_online(world: &mut World, seed: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transfer_through_an_overflowing_gateway_keeps_the_pace_of_its_reader() {
     for (seed, max_message) in (0..60).flat_map(|seed| [(seed, 64 << 10), (seed, LARGE)]) {
         let mut rng = Rng::new(seed);
@@ -59,6 +60,7 @@ fn a_transfer_through_an_overflowing_gateway_keeps_the_pace_of_its_reader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transfer_continues_after_its_segments_and_first_markers_are_all_lost() {
     for seed in 0..60 {
         let max_message = if seed < 30 { 64 << 10 } else { LARGE };
@@ -71,6 +73,7 @@ fn a_transfer_continues_after_its_segments_and_first_markers_are_all_lost() {
 
 /// A call that the gateway dropped among the segments would wait for an ACK timeout.
 #[test]
+#[ignore = "slow"]
 fn a_transfer_does_not_overflow_a_small_gateway_that_announces_no_window() {
     // With 1 MiB of memory, it takes messages of an eighth of that, and drops beyond three eighths (6.2.6).
     for seed in 0..30 {

@@ -243,13 +243,7 @@ pub(super) fn leak(host: &Host) -> Option<String> {
     if host.index == GATEWAY {
         return None;
     }
-    // The derived `Debug` output covers every table.
-    let state = format!("{:?}", host.endpoint);
-    let ids = ["CallId", "JobId", "RunId", "Segment"];
-    let id = state
-        .split('(')
-        .find_map(|text| ids.into_iter().find(|id| text.ends_with(id)))?;
-    Some(format!("state is leaked: {id} at host {}", host.index))
+    crate::leaks::find(&host.endpoint)
 }
 
 pub(super) fn check_totals(env: &Env, host: &Host) {

@@ -11,9 +11,9 @@ mod record;
 mod server;
 mod world;
 
-use std::collections::BTreeMap;
+use nacp_test_support::seeds::{Sweep, replayed_seed};
 
-use crate::{DEFAULT_SEEDS, report, rule, variable, violation_of};
+use crate::FULL_SEEDS;
 use oracle::Counts;
 use world::World;
 
@@ -26,23 +26,16 @@ const RARE_SEEDS: [u64; 15] = [
 #[test]
 fn every_seed_keeps_its_requests_across_restarts() {
     let mut counts = Counts::default();
-    if let Some(seed) = variable("NACP_SIM_SEED") {
+    if let Some(seed) = replayed_seed() {
         return World::new(seed, true).run(&mut counts);
     }
-    let first = variable("NACP_SIM_FIRST").unwrap_or(0);
-    let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
-    let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in (first..first + count).chain(RARE_SEEDS) {
-        if let Some(violation) = violation_of(|| World::new(seed, false).run(&mut counts)) {
-            failures
-                .entry(rule(&violation).to_owned())
-                .or_default()
-                .push(seed);
-        }
+    let mut sweep = Sweep::new(FULL_SEEDS, &RARE_SEEDS);
+    for seed in sweep.seeds() {
+        sweep.run(seed, || World::new(seed, false).run(&mut counts));
     }
     println!("{counts:#?}");
-    report(&failures);
-    if count >= DEFAULT_SEEDS {
+    sweep.assert_passed();
+    if sweep.is_full() {
         counts.check();
     }
 }

@@ -222,6 +222,7 @@ fn an_aborted_job_stops_waiting_for_its_acks_when_its_link_is_dropped() {
         .handle_returned(peer.now, run, Answer::failed("aborted"));
     peer.poll();
     assert_eq!(peer.endpoint.jobs(peer.now).len(), 1);
+    assert!(format!("{:?}", peer.endpoint).contains("RunId"));
     peer.endpoint.node_mut().terminate_now(peer.now);
     peer.poll();
     assert!(!format!("{:?}", peer.endpoint).contains("RunId"));

@@ -15,10 +15,11 @@ mod world;
 
 use std::collections::BTreeMap;
 
-use crate::{report, rule, variable, violation_of};
+use nacp_test_support::seeds::{Sweep, replayed_seed};
+
 use world::World;
 
-const DEFAULT_SEEDS: u64 = 200;
+const FULL_SEEDS: u64 = 200;
 
 /// What the seeds must reach for a pass to mean something.
 const SITUATIONS: &[&str] = &[
@@ -54,31 +55,24 @@ const RARE_SEEDS: [u64; 1] = [24624];
 
 #[test]
 fn every_seed_brings_its_watches_up_to_date() {
-    if let Some(seed) = variable("NACP_SIM_SEED") {
+    if let Some(seed) = replayed_seed() {
         return World::new(seed, true).run();
     }
-    let first = variable("NACP_SIM_FIRST").unwrap_or(0);
-    let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let mut sweep = Sweep::new(FULL_SEEDS, &RARE_SEEDS);
     let mut reached = BTreeMap::<_, u64>::new();
-    let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in (first..first + count).chain(RARE_SEEDS) {
+    for seed in sweep.seeds() {
         let mut world = World::new(seed, false);
-        if let Some(violation) = violation_of(|| world.run()) {
-            failures
-                .entry(rule(&violation).to_owned())
-                .or_default()
-                .push(seed);
-        }
+        sweep.run(seed, || world.run());
         for situation in world.scene.reached {
             *reached.entry(situation).or_default() += 1;
         }
     }
     println!("{reached:#?}");
-    report(&failures);
+    sweep.assert_passed();
     let mut unreached = SITUATIONS.to_vec();
     unreached.retain(|it| !reached.contains_key(it));
     assert!(
-        count < DEFAULT_SEEDS || unreached.is_empty(),
+        !sweep.is_full() || unreached.is_empty(),
         "no seed reaches {unreached:?}"
     );
 }

@@ -9,6 +9,7 @@ use super::network::Network;
 use super::oracle;
 use super::record::Record;
 use super::scenario::{Fault, GATEWAY, NAMES, Setup};
+use crate::leaks::Sightings;
 use crate::rng::Rng;
 
 /// The time that each phase of a run may take.
@@ -68,13 +69,16 @@ impl World {
     pub(super) fn run(&mut self) {
         let last_fault = self.env.inputs.last_key_value().unwrap().0.0;
         self.run_until(last_fault);
-        self.wait_while(oracle::unfinished);
+        self.wait_while(PATIENCE, oracle::unfinished);
         self.env.are_stalls_over = true;
         for index in self.hosts.keys() {
             self.env.wake(0, *index, Input::Unstall);
         }
-        self.wait_while(oracle::unfinished);
-        self.wait_while(|env, host| oracle::unfinished(env, host).or_else(|| oracle::leak(host)));
+        self.wait_while(PATIENCE, oracle::unfinished);
+        // A worker waits longer than the grace period for the response to a status that was evicted (15.2.2).
+        self.wait_while(PATIENCE + self.env.setup.grace(), |env, host| {
+            oracle::unfinished(env, host).or_else(|| oracle::leak(host))
+        });
         self.env.jobs.iter().for_each(oracle::check_job);
         for host in self.hosts.values_mut() {
             oracle::check_totals(&self.env, host);
@@ -82,7 +86,7 @@ impl World {
         }
     }
 
-    fn wait_while(&mut self, problem: fn(&Env, &mut Host) -> Option<String>) {
+    fn wait_while(&mut self, patience: u64, problem: fn(&Env, &mut Host) -> Option<String>) {
         let start = self.env.at;
         loop {
             self.run_until(self.env.at + 1000 + (self.env.at - start) / 2);
@@ -93,7 +97,7 @@ impl World {
             else {
                 return;
             };
-            assert!(self.env.at < start + PATIENCE, "{problem}");
+            assert!(self.env.at < start + patience, "{problem}");
         }
     }
 
@@ -193,4 +197,17 @@ impl Env {
             job.seen.has_lost_link = true;
         }
     }
+}
+
+#[test]
+fn the_search_for_leaks_sees_running_requests() {
+    Sightings::require(&["caller", "io", "streams", "worker"], |seed, sightings| {
+        let mut world = World::new(seed, false);
+        for step in 1..=20 {
+            world.run_until(step * 100);
+            for host in world.hosts.values() {
+                sightings.inspect(&host.endpoint);
+            }
+        }
+    });
 }

@@ -6,6 +6,7 @@ use nacp_proto::Signal;
 use super::process::{Process, Waiter};
 use super::{Event, World};
 use crate::history::Fact;
+use crate::leaks::{self, Sightings};
 use crate::scenario::{Action, CALLERS, Call, Command, DAMAGED, HUBS, Host};
 
 /// The interval at which the operator looks at the cluster, and how often at most.
@@ -186,13 +187,7 @@ impl World {
             .chain(cluster.hub.is_some().then_some(&self.env.active_hub))
             .find_map(|host| {
                 let endpoint = &self.processes[host].endpoint;
-                // The derived `Debug` output covers every table, including those added later.
-                let (state, info) = (format!("{endpoint:?}"), endpoint.node().info());
-                let id = state.split('(').find_map(|text| {
-                    ["CallId", "JobId", "ReaderId", "RunId"]
-                        .into_iter()
-                        .find(|id| text.ends_with(id))
-                });
+                let info = endpoint.node().info();
                 // A dispatcher keeps one `NApp.members` request open at each gateway.
                 // A hub may also be renewing each lease.
                 let open = cluster.gateways.len()
@@ -201,8 +196,27 @@ impl World {
                     } else {
                         0
                     };
-                (id.is_some() || info.running > 0 || info.calls > open)
-                    .then(|| format!("state is leaked: {host} {id:?} {info:?}"))
+                (info.running > 0 || info.calls > open)
+                    .then(|| format!("state is leaked: {host} {info:?}"))
+                    .or_else(|| leaks::find(endpoint))
             })
     }
+}
+
+#[test]
+fn the_search_for_leaks_sees_running_requests() {
+    Sightings::require(
+        &["caller", "dispatcher", "hub", "worker"],
+        |seed, sightings| {
+            for scenario in [crate::generate::scenario, crate::hub::scenario] {
+                let mut world = World::new(scenario(seed));
+                for step in 1..=20 {
+                    world.run_until(step * 200);
+                    for process in world.processes.values() {
+                        sightings.inspect(&process.endpoint);
+                    }
+                }
+            }
+        },
+    );
 }

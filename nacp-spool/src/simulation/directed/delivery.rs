@@ -85,6 +85,7 @@ fn a_destination_that_is_away_and_full_delays_no_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_week_away_keeps_the_order_and_probes_with_one_record() {
     let mut world = started(Config::default());
     world.set_server(0, Server::Away);

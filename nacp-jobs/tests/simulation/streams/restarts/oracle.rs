@@ -78,12 +78,8 @@ pub(super) fn leak(scene: &Scene, process: &Process) -> Option<String> {
     {
         return Some(format!("state is leaked: host {index}, {info:?}"));
     }
-    // The derived `Debug` output covers every table. A server retains the results of keyed jobs.
-    let state = (index < GATEWAY).then(|| format!("{endpoint:?}"))?;
-    let name = ["CallId(", "Terms {", "StreamId {", "delayed:"]
-        .into_iter()
-        .find(|it| state.contains(it))?;
-    Some(format!("state is leaked: host {index}, {name}"))
+    // A server retains the results of keyed jobs.
+    (index < GATEWAY).then(|| crate::leaks::find(endpoint))?
 }
 
 pub(super) fn check(scene: &Scene, counts: &mut Counts) {

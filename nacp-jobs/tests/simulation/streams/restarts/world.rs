@@ -8,6 +8,7 @@ use super::oracle::{self, Counts};
 use super::plan::{Action, Cluster, Kind};
 use super::process::Process;
 use super::record::{Record, Seen};
+use crate::leaks::Sightings;
 use crate::rng::Rng;
 use crate::streams::fleet::{Agenda, Fleet};
 use crate::streams::scenario::{GATEWAY, NAMES, Setup};
@@ -121,4 +122,17 @@ impl World {
     fn run_until(&mut self, end: u64) {
         self.processes.run_until(&mut self.scene, end);
     }
+}
+
+#[test]
+fn the_search_for_leaks_sees_running_requests() {
+    Sightings::require(&["caller", "dispatcher", "holder"], |seed, sightings| {
+        let mut world = World::new(seed, false);
+        for step in 1..=20 {
+            world.run_until(step * 200);
+            for process in world.processes.0.values() {
+                sightings.inspect(&process.host.endpoint);
+            }
+        }
+    });
 }

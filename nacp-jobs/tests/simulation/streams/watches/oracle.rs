@@ -72,11 +72,5 @@ pub(super) fn check_empty(scene: &mut Scene, process: &mut Process) {
     if let Some(leak) = leak(&process.host) {
         panic!("{leak}");
     }
-    let state = format!("{:?}", process.host.endpoint);
-    let mut counts = state.split(" busy: ").skip(1);
-    assert!(
-        !counts.any(|it| it.starts_with(|digit| matches!(digit, '1'..='9'))),
-        "a slot is leaked"
-    );
     check_charges(&scene.env, &mut process.host);
 }
