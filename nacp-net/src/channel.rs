@@ -118,7 +118,7 @@ impl Channel {
         self
     }
 
-    /// Sets the peer's address, for policies and logs.
+    /// Sets the peer's address as `IP:port`, for policies, logs and the limits on each source, such as the throttle of wrong secrets.
     #[must_use]
     pub fn remote(mut self, address: impl Into<String>) -> Self {
         self.remote = Some(address.into());
