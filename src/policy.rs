@@ -177,6 +177,9 @@ mod tests {
         assert!(!policy.are_met_by(&ali, &Payload::new(&7).unwrap()));
         let empty = Secrets::new([(ali.clone(), "")]);
         assert!(!empty.are_met_by(&ali, &Payload::new("").unwrap()));
-        assert!(!format!("{policy:?}").contains("sesame"));
+        let shown = format!("{policy:?}");
+        assert!(shown.contains("ali"), "{shown}");
+        // A derived `Debug` would print the bytes of "sesa".
+        assert!(!shown.contains("sesame") && !shown.contains("115, 101, 115, 97"));
     }
 }

@@ -1,4 +1,4 @@
-// The link, the dialler and streams in virtual time. `NACP_SIM_SEEDS` sets the number of seeds, and `NACP_SIM_SEED` runs only that one.
+// The link, the dialler and streams in virtual time. `NACP_SIM_SEEDS` seeds run, from `NACP_SIM_FIRST` on, or only `NACP_SIM_SEED`.
 // A failure prints its seed, the shrunken plan and the trace.
 
 import assert from "node:assert/strict";
@@ -17,8 +17,9 @@ import { watchPlans } from "./simulation/watch-plan.js";
 import { WatchWorld } from "./simulation/watch-world.js";
 import { World } from "./simulation/world.js";
 
-const { NACP_SIM_SEED, NACP_SIM_SEEDS = 50 } = process.env;
-const seeds = NACP_SIM_SEED ? [Number(NACP_SIM_SEED)] : [...Array(Number(NACP_SIM_SEEDS)).keys()];
+const { NACP_SIM_SEED, NACP_SIM_FIRST = 0, NACP_SIM_SEEDS = 50 } = process.env;
+const seeds = NACP_SIM_SEED ? [Number(NACP_SIM_SEED)] : Array.from(Array(Number(NACP_SIM_SEEDS)).keys(), (n) => Number(NACP_SIM_FIRST) + n);
+assert.ok(seeds.length > 0 && seeds.every(Number.isInteger), "the variables select no seed");
 
 for (const [subject, arbitrary, Simulation] of [
   ["link", plans, World],

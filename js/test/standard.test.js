@@ -10,7 +10,6 @@ import { member } from "./network.js";
 import { reservedAddress } from "./port.js";
 
 const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
-const builtIn = http.WebSocket;
 // Loads Node's HTTP client, which installs its dispatcher.
 new Headers();
 const Agent = globalThis[DISPATCHERS[0]].constructor;
@@ -80,7 +79,10 @@ for (const [what, create] of [
   });
 }
 
-test("Node's own WebSocket is used first, and ws after a connection has gone silent", { skip: !builtIn }, async (t) => {
+// `.ci/release node` runs this on a version that has one.
+const lacksWebSocket = Number.parseInt(process.versions.node) < 22;
+
+test("Node's own WebSocket is used first, and ws after a connection has gone silent", { skip: lacksWebSocket }, async (t) => {
   const address = await (await member(t, undefined, "svc")).listen("ws://127.0.0.1:0");
   const request = t.mock.method(http, "request");
   const link = await (await member(t)).connect(`svc@${address}`);

@@ -92,6 +92,7 @@ fn imports_form_no_circle() {
             .filter(|other| *other != module && files.contains_key(other));
         arrows.entry(module.clone()).or_default().extend(others);
     }
+    assert!(arrows["node"].contains("link") && exports["Node"] == "node");
     // Whatever needs nobody that is left can go; what remains goes in circles.
     while let Some(leaf) = arrows.iter().find(|(_, others)| others.is_empty()) {
         let leaf = leaf.0.clone();
@@ -110,6 +111,7 @@ fn a_types_methods_stand_in_its_file_or_below() {
             let home = owner.to_lowercase();
             let is_home = file == home || file.starts_with(&format!("{home}/"));
             let has_methods = code.contains(&format!("\nimpl {owner} {{"));
+            assert!(file != home || has_methods, "{owner} has left {file}");
             assert!(is_home || !has_methods, "{file} has methods of {owner}");
         }
     }

@@ -84,8 +84,7 @@ def test_a_checkpoint_moves_from_python_to_rust_and_back(farm):
 
 def test_the_output_stream_of_a_rust_handler_arrives_as_parts(farm):
     depot = Path(CLI).with_stem("depot")
-    if not depot.exists():
-        pytest.skip("needs the guide's programs beside the CLI")
+    assert depot.exists(), "run `cargo build -p nacp-guide`"
     address = farm.start(depot, "127.0.0.1:0").stdout.readline().split()[-1]
     with nacp.connect(f"depot@{address}") as client:
         job = client.run("rows", 3)

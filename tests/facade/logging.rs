@@ -131,9 +131,14 @@ async fn no_credential_and_no_payload_is_ever_told() -> Outcome {
     server.terminate().await;
     assert!(kept.mentions("register") && kept.mentions("request"));
     assert!(!kept.mentions(secret) && !kept.mentions(letter));
+    let mut shown = String::new();
     while let Some(event) = events.next().await {
-        assert!(!format!("{event:?}").contains(secret));
+        shown += &format!("{event:?}");
     }
+    assert!(
+        shown.contains("client") && !shown.contains(secret),
+        "{shown}"
+    );
     Ok(())
 }
 

@@ -13,6 +13,7 @@ const MAX_PATH: usize = 100;
 /// Returns the details and the path of each tracked file. A source archive has none.
 pub(crate) fn tracked(details: &str) -> Vec<(String, String)> {
     if !Path::new(ROOT).join(".git").exists() {
+        assert!(std::env::var_os("CI").is_none(), "CI needs a Git checkout");
         return Vec::new();
     }
     let mut git = Command::new("git");
@@ -101,13 +102,13 @@ fn no_tracked_file_gets_the_line_ends_of_the_platform() {
 #[test]
 fn each_package_has_a_copy_of_the_licences() {
     let root = Path::new(ROOT);
-    for entry in fs::read_dir(root).unwrap() {
-        let folder = entry.unwrap().path();
-        if folder.join("CHANGELOG.md").exists() {
-            for name in ["LICENSE-APACHE", "LICENSE-MIT"] {
-                let read = |folder: &Path| fs::read(folder.join(name)).unwrap();
-                assert!(read(&folder) == read(root), "{name} differs in {folder:?}");
-            }
+    let mut folders = Vec::from_iter(fs::read_dir(root).unwrap().map(|it| it.unwrap().path()));
+    folders.retain(|folder| folder.join("CHANGELOG.md").exists());
+    assert!(folders.contains(&root.join("nacp-proto")));
+    for folder in folders {
+        for name in ["LICENSE-APACHE", "LICENSE-MIT"] {
+            let read = |folder: &Path| fs::read(folder.join(name)).unwrap();
+            assert!(read(&folder) == read(root), "{name} differs in {folder:?}");
         }
     }
 }

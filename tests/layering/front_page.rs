@@ -21,7 +21,7 @@ fn the_root_lists_at_most_50_items() {
     let sample = "mod a; pub mod b; pub use a::{C, D,\n}; #[doc(hidden)] pub use a::E;";
     assert_eq!(visible_items(sample), 3);
     let items = visible_items(include_str!("../../src/lib.rs"));
-    assert!(items <= 50, "the root of nacp lists {items} items");
+    assert!((1..=50).contains(&items), "the root lists {items} items");
 }
 
 #[test]

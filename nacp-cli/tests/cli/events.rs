@@ -388,7 +388,7 @@ fn sub_says_that_it_is_forgotten_where_the_peer_is_the_same_instance() {
     let run = run(&["sub", "-t", &target, "clock:*", "--json"]);
     let back = "forgetful is online again, with a new session\n";
     assert!(run.stderr.contains(back), "{run:?}");
-    assert!(!run.stderr.contains("new instance"), "{run:?}");
+    assert_eq!(run.stderr.matches("is online again").count(), 1, "{run:?}");
     assert_eq!(run.code, 1, "{run:?}");
     let error = &run.json()["error"];
     assert_eq!(error["reason"], "limit-reached");

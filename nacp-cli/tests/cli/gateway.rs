@@ -122,6 +122,7 @@ fn who_is_named_in_the_file_comes_in_and_reaches_the_others() {
         |name: &&str| name.starts_with("nacp_handler") || name.starts_with("nacp_hub");
     assert!(!metrics.contains("nacp_handler_seconds_count"), "{metrics}");
     let names = names(include_str!("../../../deploy/grafana.json"));
+    assert!(names.iter().any(|name| !of_handlers(name)));
     for name in names.into_iter().filter(|name| !of_handlers(name)) {
         assert!(metrics.contains(&format!("\n{name}")), "{name}: {metrics}");
     }

@@ -24,7 +24,9 @@ pub(crate) fn commands() -> Vec<String> {
     let (commands, _) = commands.split_once("\n\n").unwrap();
     let lines = commands.lines().skip(1);
     let names = lines.flat_map(|line| line.split_whitespace().skip(1));
-    names.map(str::to_owned).collect()
+    let names = Vec::from_iter(names.map(str::to_owned));
+    assert!(names.len() > 30, "{names:?}");
+    names
 }
 
 #[test]

@@ -37,7 +37,10 @@ fn probe(flags: &[&str], https_proxy: &str) -> Run {
         .args(["probe", "-vvv", "--json", NEVER_SLOW, &target])
         .args(flags);
     let run = finish(command.env("https_proxy", https_proxy).spawn().unwrap());
-    assert!(!format!("{run:?}").contains("sesame"), "{run:?}");
+    // The second is "user:sesame" in Base64, as the proxy receives it.
+    for secret in ["sesame", "dXNlcjpzZXNhbWU"] {
+        assert!(!format!("{run:?}").contains(secret), "{run:?}");
+    }
     run
 }
 

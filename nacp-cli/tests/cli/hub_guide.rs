@@ -95,6 +95,7 @@ fn play(page: &str, example: &str) {
 #[test]
 fn every_block_of_the_batches_page_prints_what_follows_it() {
     let page = fs::read_to_string(file("docs/guide/batches.md")).unwrap();
+    assert!(page.contains("```text\n"));
     let (mut shell, mut printed) = (Shell::new(), String::new());
     for block in page.split("```").skip(1).step_by(2) {
         match block.strip_prefix("sh\n") {

@@ -254,7 +254,7 @@ fn the_system_s_request_ends_what_goes_on_within_a_second() {
         reading.join().unwrap();
         let mut said = String::new();
         child.stderr.unwrap().read_to_string(&mut said).unwrap();
-        assert!(!said.contains("Ctrl-C once more"), "{args:?} {said}");
+        assert!(!said.contains("Ctrl-C again"), "{args:?} {said}");
     }
 }
 

@@ -131,6 +131,7 @@ async fn a_store_that_was_created_by_mistake_does_not_destroy_the_backup() {
     };
     if folder.path("").metadata().unwrap().created().is_err() {
         // The rule needs a file system that records when a file was created.
+        assert!(std::env::var_os("CI").is_none(), "CI must test this rule");
         return;
     }
     let hub = start("");
