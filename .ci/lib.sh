@@ -16,6 +16,58 @@ has() {
     command -v "$1" >/dev/null
 }
 
+# Reports a failed check and continues. The script must end with `exit $status`.
+fail() {
+    echo "$*" >&2
+    # shellcheck disable=SC2034
+    status=1
+}
+
+# check_record FILE NAME COUNT fails if the count is over 15 % above the file's record. With `write_records`, it replaces the record.
+check_record() {
+    local records recorded
+    if [[ ${write_records:-} ]]; then
+        records=$(awk -v name="$2" -v now="$3" '$1 == name { $2 = now; found = 1 } 1; END { if (!found) print name, now }' "$1")
+        echo "$records" >"$1"
+    fi
+    recorded=$(awk -v name="$2" '$1 == name { print $2 }' "$1")
+    printf '%-48s %8d, recorded %8d\n' "$2" "$3" "${recorded:=0}"
+    (($3 > 0)) || fail "$2: nothing was measured"
+    ((100 * $3 <= 115 * recorded)) || fail "$2 has grown by over 15 %: fix that, or use --write and give the reason in the commit"
+}
+
+# test_matching "FILTER..." COMMAND... appends the filters to a command for Cargo's tests, and fails if one of them runs no test.
+test_matching() {
+    local filter filters output
+    read -ra filters <<<"$1"
+    output=$(mktemp)
+    run "${@:2}" "${filters[@]}" | tee "$output"
+    for filter in "${filters[@]}"; do
+        grep -aqP "test \S*\Q$filter\E\S* \.\.\. (?!ignored)" "$output" || {
+            echo "no test matches $filter" >&2
+            return 1
+        }
+    done
+    rm "$output"
+}
+
+# Sets `more_tests` to the arguments that select the test targets with `test = false`. Even `--all-targets` leaves those out.
+find_more_tests() {
+    local names
+    need_debian jq
+    names=$(cargo metadata --no-deps --format-version 1 | jq -r '.packages[].targets[] | select(.kind == ["test"] and (.test | not)).name')
+    # shellcheck disable=SC2206 # A name has no spaces.
+    more_tests=(${names:?no target has test = false})
+    more_tests=("${more_tests[@]/#/--test=}")
+}
+
+# simulate FILTER... runs those tests of the link's and the jobs' simulations, and the spool's seeds, optimized and with assertions.
+simulate() {
+    local -x CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
+    test_matching "$*" cargo test --release --no-fail-fast -p nacp-link -p nacp-jobs --test simulation -- --include-ignored
+    test_matching every_seed cargo test --release -p nacp-spool --lib --
+}
+
 # need_debian PROGRAM[=PACKAGE]...
 need_debian() {
     # Steps run concurrently, and apt does not wait for all of its own locks.
@@ -31,6 +83,11 @@ need_debian() {
     ((EUID == 0)) || apt=(sudo "${apt[@]}")
     run "${apt[@]}" update
     run "${apt[@]}" install -y --no-install-recommends "${missing[@]}"
+}
+
+need_node() {
+    need_debian node=nodejs npm
+    [[ js/node_modules/.package-lock.json -nt js/package-lock.json ]] || run npm ci --prefix js --no-audit --no-fund
 }
 
 # need_venv FOLDER PACKAGE...
@@ -72,9 +129,10 @@ need_prebuilt() {
     need_crate "$1"
 }
 
-# run_steps "ALL STEPS" [STEP...] calls step_STEP for each step given, or for all of them.
+# run_steps "ALL STEPS" [STEP...] calls step_STEP for each step given, or for all of them. A failure skips no later step.
+# Bash ignores `set -e` inside a condition, so this must not be called in one.
 run_steps() {
-    local step started steps
+    local step started steps result failed=()
     read -ra steps <<<"$1"
     shift
     for step; do
@@ -86,7 +144,16 @@ run_steps() {
     (($#)) || set -- "${steps[@]}"
     for step; do
         started=$SECONDS
-        "step_$step"
-        echo "step $step: ok in $((SECONDS - started)) s"
+        set +e
+        (
+            set -e
+            "step_$step"
+        )
+        result=$?
+        set -e
+        if ((result == 0)); then result=ok; else result=FAILED failed+=("$step"); fi
+        echo "step $step: $result in $((SECONDS - started)) s"
     done
+    ((${#failed[@]} == 0)) || echo "failed steps: ${failed[*]}" >&2
+    ((${#failed[@]} == 0))
 }

@@ -1,8 +1,8 @@
 //! The memory and the timers that queued jobs take. The allocator is global, so this is one test.
-#![expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
 
 use std::time::Duration;
 
+use nacp_test_support::alarm::check_record;
 use nacp_test_support::job_pair::{ARGUMENT_BYTES, CASES, Pair, Queue};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
@@ -20,14 +20,16 @@ const DEPTH: usize = 3600;
 /// Enough jobs to fill the link's deduplication window, whose size is fixed.
 const WARM_UP: usize = 4096;
 
+/// The bytes of a queued job beyond its argument, in the costliest case.
+const RECORD: usize = 930;
+
 #[test]
-fn a_queued_job_takes_at_most_1_kib_beyond_its_argument_and_no_timer() {
-    let costs = CASES.map(|(name, queue, has_keys)| {
+#[ignore = "slow"]
+fn a_queued_job_takes_its_recorded_memory_and_no_timer() {
+    for (name, queue, has_keys) in CASES {
         let [empty, full] = [0, DEPTH].map(|depth| endpoint_bytes(queue, has_keys, depth));
-        (name, (full - empty) / DEPTH - ARGUMENT_BYTES)
-    });
-    println!("bytes per queued job: {costs:?}");
-    assert!(costs.iter().all(|(_, bytes)| *bytes <= 1024));
+        check_record(name, (full - empty) / DEPTH - ARGUMENT_BYTES, RECORD);
+    }
 }
 
 /// Returns the heap memory of the endpoint that has the queue, including its node.

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use nacp_link::{Config, Node, Origin, PeerId, Source, Token, Transmit};
 use nacp_proto::{Accepted, AppId, Inbound, Message, MessageId, Payload, Signal};
+use nacp_test_support::alarm::check_record;
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
@@ -85,7 +86,7 @@ fn link(now: Instant, guest: &mut Node, hub: &mut Node) -> (PeerId, PeerId) {
 
 /// One test, because the heap is counted for the whole process.
 #[test]
-fn an_idle_link_costs_at_most_2_kib_and_a_busy_one_settles_back_to_what_it_had() {
+fn an_idle_link_takes_its_recorded_memory_and_a_busy_one_settles_back_to_what_it_had() {
     let (now, baseline) = (epoch(), live_bytes());
     let mut hub = node("hub", 1, now);
     const LINKS: usize = 2048;
@@ -95,8 +96,7 @@ fn an_idle_link_costs_at_most_2_kib_and_a_busy_one_settles_back_to_what_it_had()
     }
     assert_eq!(hub.info().links, LINKS);
     let per_link = (live_bytes() - baseline) / LINKS;
-    println!("{per_link} bytes per idle link");
-    assert!(per_link <= 2048, "an idle link costs {per_link} bytes");
+    check_record("bytes per idle link", per_link, 2034);
     drop(hub);
 
     let (mut a, mut b) = (node("a", 3, now), node("b", 4, now));

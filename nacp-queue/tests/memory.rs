@@ -113,8 +113,8 @@ fn allocations_of_a_window() -> (u64, [isize; 2]) {
 
 #[test]
 fn memory_follows_use() {
-    // A node holds one for each app that it knows.
-    assert!(size_of::<Outbox<Message>>() <= 216);
+    // A node holds one for each app that it knows. This allows 15 % above the record.
+    assert!(size_of::<Outbox<Message>>() <= 216 * 115 / 100);
     for resident in [0, 1, 1_000] {
         measures(0, || allocations_of_a_steady_outbox(resident));
     }

@@ -10,6 +10,7 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use nacp_proto::{AppId, Body, Message, MessageId, Payload, RequestKind};
+use nacp_test_support::alarm::check_record;
 use nacp_transport_tcp::{Address, Lane, Listener, Options, Receiver, Sender, connect};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use tokio::runtime::{Builder, Runtime};
@@ -195,11 +196,8 @@ fn total(sender: &Sender) -> u64 {
 #[test]
 fn connections_and_messages_are_cheap() {
     let (idle, formerly_busy) = idle_and_formerly_busy();
-    assert!(idle <= 3 << 10, "{idle} bytes for an idle connection");
-    assert!(
-        formerly_busy <= 12 << 10,
-        "{formerly_busy} bytes for one that was busy"
-    );
+    check_record("bytes per idle connection", idle, 2778);
+    check_record("bytes per formerly busy connection", formerly_busy, 9986);
 
     let woken = allocated_for_a_wake_up();
     assert!(woken <= 512, "{woken} bytes for a wake-up");

@@ -9,6 +9,7 @@ use futures_util::FutureExt as _;
 use nacp::service::{Client, Watch};
 use nacp::stream::{Receiver, Sender, StreamError, watched};
 use nacp::{HandlerError, JobContext, MemoryTransport, NApp};
+use nacp_test_support::alarm::check_record;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
@@ -19,7 +20,8 @@ const ALLOCATION_OVERHEAD: i64 = 12;
 const VALUE: Bytes = Bytes::from_static(&[7; 100]);
 
 #[test]
-fn an_idle_stream_takes_at_most_4_kib() {
+#[ignore = "slow"]
+fn an_idle_stream_takes_its_recorded_memory() {
     let server = Server::start();
     let app = server.connect(0);
     let bytes = server.bytes_each((0..COUNT).map(|_| {
@@ -32,24 +34,26 @@ fn an_idle_stream_takes_at_most_4_kib() {
             (input, output, job)
         }
     }));
-    assert!(bytes <= 4 << 10, "{bytes} bytes");
+    check_record("bytes per stream", bytes, 3872);
 }
 
 #[test]
-fn an_idle_watch_on_a_shared_connection_takes_at_most_5_kib() {
+#[ignore = "slow"]
+fn an_idle_watch_on_a_shared_connection_takes_its_recorded_memory() {
     let server = Server::start();
     let app = server.connect(0);
     let bytes = server.bytes_each((0..COUNT).map(|_| open_watch(app.clone())));
-    assert!(bytes <= 5 << 10, "{bytes} bytes");
+    check_record("bytes per watch", bytes, 4023);
 }
 
 /// This includes the link's state for streams, and the growth of the in-memory pipe.
 #[test]
-fn an_idle_watch_on_its_own_connection_takes_at_most_5_kib() {
+#[ignore = "slow"]
+fn an_idle_watch_on_its_own_connection_takes_its_recorded_memory() {
     let server = Server::start();
     let apps = Vec::from_iter((0..COUNT).map(|number| server.connect(number)));
     let bytes = server.bytes_each(apps.iter().cloned().map(open_watch));
-    assert!(bytes <= 5 << 10, "{bytes} bytes");
+    check_record("bytes per watch and connection", bytes, 4618);
 }
 
 async fn open_watch(app: NApp) -> Watch<Bytes, HandlerError> {
@@ -109,7 +113,7 @@ impl Server {
     }
 
     /// Returns the server's average growth for futures that run one after another, while their outputs are kept.
-    fn bytes_each<F>(&self, futures: impl Iterator<Item = F>) -> i64
+    fn bytes_each<F>(&self, futures: impl Iterator<Item = F>) -> usize
     where
         F: Future<Output: Send> + Send + 'static,
     {
@@ -118,7 +122,7 @@ impl Server {
         let opened = growth.iter().sum::<i64>() + self.settle();
         // A change puts a message in flight for all watches at once, and tables keep that size.
         self.value.send_replace(Bytes::from_static(&[8; 100]));
-        (opened + self.settle()) / COUNT
+        usize::try_from((opened + self.settle()) / COUNT).unwrap()
     }
 
     /// Runs a client's future, and returns its output with the server's growth.

@@ -5,6 +5,9 @@ use crate::{
     report::{Report, workload_of},
 };
 
+/// How far a figure of memory may rise above its record. A commit may move a record if it gives the reason.
+const ALARM: f64 = 1.15;
+
 /// Unlike rates, counts hardly depend on the machine, so a release must keep them. The time to open a spool does
 /// depend on it, but its limit is far above the usual figure.
 const AT_MOST: [(PeerId, &str, f64); 17] = [
@@ -13,10 +16,10 @@ const AT_MOST: [(PeerId, &str, f64); 17] = [
     (PeerId::NacpStream, "s7_round_trips", 3.0),
     (PeerId::NacpStream, "s3_client_mib", 64.0),
     (PeerId::NacpStream, "s3_server_mib", 64.0),
-    (PeerId::NacpStream, "s4_client_kib", 4.0),
-    (PeerId::NacpStream, "s4_server_kib", 4.0),
-    (PeerId::Nacp, "v1_server_kib", 5.0),
-    (PeerId::Nacp, "v2_server_kib", 5.0),
+    (PeerId::NacpStream, "s4_client_kib", 2.7 * ALARM),
+    (PeerId::NacpStream, "s4_server_kib", 3.7 * ALARM),
+    (PeerId::Nacp, "v1_server_kib", 4.7 * ALARM),
+    (PeerId::Nacp, "v2_server_kib", 3.63 * ALARM),
     (PeerId::Nacp, "w9_writes", 2.1),
     (PeerId::Nacp, "w10_writes", 2.1),
     (PeerId::NacpSpool, "d6_mib", 16.0),
@@ -42,7 +45,7 @@ pub fn violations(report: &Report, is_planned: impl Fn(PeerId, Workload) -> bool
         if is_planned(peer, workload_of(metric)) && median.is_none_or(|median| median > limit) {
             let (peer, median) = (peer.name(), shown(median));
             violations.push(format!(
-                "{metric} of {peer} is {median}; its limit is {limit}"
+                "{metric} of {peer} is {median}; its limit is {limit:.2}"
             ));
         }
     }
