@@ -11,7 +11,7 @@ import ts from "typescript";
 import { pair } from "./apps.js";
 import { parse, programUsing, publicMembers } from "./declarations.js";
 
-const RELEASES = ["0.2.1", "0.2.2", "0.2.4"];
+const RELEASES = ["0.2.1", "0.2.2", "0.2.4", "0.2.5"];
 /** Its exports, members and typed programs include those of the others. Its signatures differ. */
 const LATEST = RELEASES.at(-1);
 

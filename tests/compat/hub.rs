@@ -13,6 +13,7 @@ use nacp_test_support::postgres::Server;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
+use super::FIXTURES;
 use super::store::StoreFile;
 
 mod archive;
@@ -21,7 +22,6 @@ mod empty;
 mod plans;
 mod reserved;
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/store");
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Ten centuries after 1970, in milliseconds.
 const FAR: u64 = 10_000 * CENTURY.as_secs();
@@ -345,4 +345,21 @@ fn the_file_of_a_drained_0_2_4_hub_opens_whole() -> Result<()> {
 #[ignore = "needs PostgreSQL"]
 fn the_database_of_a_killed_0_2_4_hub_opens_whole() -> Result<()> {
     check(&Store::database("0.2.4", "hub")?)
+}
+
+#[test]
+fn the_file_of_a_killed_0_2_5_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.5", "hub-killed")?)
+}
+
+#[test]
+fn the_file_of_a_drained_0_2_5_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.5", "hub-drained")?)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_0_2_5_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.5", "hub")?)
 }

@@ -87,6 +87,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nacp-transport-tcp",
         ],
     ),
+    ("nacp-compat", &[]),
     ("nacp-fleet", &["nacp", "nacp-spool"]),
     ("nacp-guide", &["nacp", "nacp-spool"]),
     (
@@ -101,9 +102,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Workspace members that hold only benchmarks, fuzz targets, examples and fixtures.
+/// Workspace members that hold only tests, benchmarks, fuzz targets, examples and fixtures.
 const UNPUBLISHED: &[&str] = &[
     "nacp-call-path",
+    "nacp-compat",
     "nacp-fleet",
     "nacp-fuzz",
     "nacp-guide",
@@ -159,6 +161,8 @@ fn the_parts_of_the_hub_and_the_worker_have_private_fields() {
 
 #[test]
 fn no_part_of_the_runtime_names_the_driver() {
+    let driver = &Crate::read("nacp-runtime").modules[&vec!["driver".to_owned()]];
+    assert!(driver.definitions.contains("Driver"));
     assert_none(&["nacp-runtime"], driver::find);
 }
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from syntax import Json, Printer, Unnameable, angled, variant
 
-# The library crates that the tests of `nacp` can name, and how. A new item gets the first of its paths.
+# The library crates that the checks name, and how. A new item gets the first of its paths.
 CRATES = {
     "nacp_proto": "nacp::proto",
     "nacp_bus": "nacp::bus",
@@ -29,6 +29,7 @@ CRATES = {
     "nacp_store": "nacp_store",
     "nacp_jobs": "nacp_jobs",
     "nacp_runtime": "nacp_runtime",
+    "nacp_spool": "nacp_spool",
 }
 # Unstable traits, and `Drop`: whether a type or its field has the destructor is not part of the API.
 IGNORED_TRAITS = {"Drop", "Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
@@ -217,7 +218,7 @@ def checks(printer: Printer, path: str, item: Json, *outer: Json) -> Iterator[st
             if item["name"] not in ALIAS_TRAITS:
                 yield from implementations(printer, path, inner)
             yield from impls(printer, inner["implementations"])
-        case "module":
+        case "module" | "macro":
             yield f"use {path};"
         case _:
             raise NotImplementedError(f"{kind} {path}")

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nacp::jobs::TypedContext;
-use nacp::service::{Client, Download, JobCall, MethodCall, Source, Upload};
+use nacp::service::{Client, Download, HeaderFuture, JobCall, MethodCall, Source, Upload, Watch};
 use nacp::stream::{Receiver, Sender};
 use nacp::{
     AbilityContext, CallError, HandlerError, Handlers, IntoAppId, JobContext, NApp, Payload,
 };
+use tokio::sync::watch;
 
 type Outcome<T> = Result<T, CallError<String>>;
 
@@ -36,6 +37,25 @@ trait Math {
 }
 
 impl Math for () {}
+
+/// Since 0.2.5.
+#[nacp::service(cancel)]
+trait Settings {
+    async fn level(&self, room: String) -> Result<watch::Receiver<u8>, String>;
+    #[cfg_attr(test, nacp(name = "own"))]
+    async fn own_level(&self, ctx: JobContext) -> Result<watch::Receiver<u8>, String>;
+}
+
+fn a_watch_keeps_its_type(client: &SettingsClient) -> [Watch<u8, String>; 2] {
+    [client.level(String::new()), client.own_level()]
+}
+
+fn a_client_takes_a_header_function<F: HeaderFuture>(
+    client: SettingsClient,
+    function: impl Fn() -> F + Send + Sync + 'static,
+) -> SettingsClient {
+    client.with_headers_from(function)
+}
 
 fn an_implementation_gives_handlers<F: Files>(owned: F, shared: Arc<F>) -> [Handlers; 2] {
     [owned.into_handlers(), shared.shared_handlers()]

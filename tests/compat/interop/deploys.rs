@@ -1,4 +1,4 @@
-//! Deploys with servers, clients or a gateway of 0.2.4. The ledger fails each test in which a request runs twice.
+//! Deploys with servers, clients or a gateway of a release. The ledger fails each test in which a request runs twice.
 
 #[path = "../../staying/deploys/fleet.rs"]
 mod fleet;
@@ -7,7 +7,7 @@ mod ledger;
 
 use std::collections::BTreeMap;
 
-use crate::process::Version::{self, Current, V0_2_4};
+use crate::process::Version::{self, Current, V0_2_4, V0_2_5};
 use fleet::{Fleet, Route, Servers, direct};
 use ledger::Ledger;
 
@@ -74,16 +74,39 @@ macro_rules! with_servers {
             fn old_clients_at_a_gateway() {
                 old_clients_get_the_result_of_all_that_starts(Some(Current), $servers);
             }
-
-            #[test]
-            fn an_old_gateway_fails_no_request() {
-                let ledger = deploy(Current, Some(V0_2_4), Current, $servers);
-                assert_eq!(ledger.failures(), BTreeMap::new());
-                ledger.assert_that_every_kind_crossed_every_outage();
-            }
         }
     };
 }
 
-with_servers!(by_name, Servers::OneByName);
-with_servers!(any, Servers::AnyOfThree);
+with_servers!(v0_2_4_by_name, Servers::OneByName);
+with_servers!(v0_2_4_any, Servers::AnyOfThree);
+
+fn no_request_fails(client: Version, gateway: Option<Version>, server: Version) {
+    for servers in [Servers::OneByName, Servers::AnyOfThree] {
+        let ledger = deploy(client, gateway, server, servers);
+        assert_eq!(ledger.failures(), BTreeMap::new());
+        ledger.assert_that_every_kind_crossed_every_outage();
+    }
+}
+
+#[test]
+fn v0_2_5_servers_fail_no_request() {
+    no_request_fails(Current, None, V0_2_5);
+    no_request_fails(Current, Some(Current), V0_2_5);
+}
+
+#[test]
+fn v0_2_5_clients_fail_no_request() {
+    no_request_fails(V0_2_5, None, Current);
+    no_request_fails(V0_2_5, Some(Current), Current);
+}
+
+#[test]
+fn a_v0_2_5_gateway_fails_no_request() {
+    no_request_fails(Current, Some(V0_2_5), Current);
+}
+
+#[test]
+fn a_v0_2_4_gateway_fails_no_request() {
+    no_request_fails(Current, Some(V0_2_4), Current);
+}

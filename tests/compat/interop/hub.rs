@@ -8,7 +8,7 @@ use nacp::{Allowed, Grants, HandlerError, HubConfig, JobStore, NApp};
 use crate::process::{Peer, Version};
 
 #[tokio::test]
-async fn v0_2_calls_and_works_for_a_hub() -> Result<()> {
+async fn v0_2_0_calls_and_works_for_a_hub() -> Result<()> {
     calls_and_works_for_a_hub(Version::V0_2).await
 }
 
@@ -30,6 +30,11 @@ async fn v0_2_3_calls_and_works_for_a_hub() -> Result<()> {
 #[tokio::test]
 async fn v0_2_4_calls_and_works_for_a_hub() -> Result<()> {
     calls_and_works_for_a_hub(Version::V0_2_4).await
+}
+
+#[tokio::test]
+async fn v0_2_5_calls_and_works_for_a_hub() -> Result<()> {
+    calls_and_works_for_a_hub(Version::V0_2_5).await
 }
 
 async fn calls_and_works_for_a_hub(version: Version) -> Result<()> {

@@ -1,4 +1,6 @@
 //! Released binaries exchange calls, jobs, events and streams with the current one. Run with `.ci/release interop`.
+//!
+//! The path of each test names its release, as in `v0_2_5`, by which `run` selects it.
 #![cfg(test)]
 
 #[cfg(unix)]
@@ -9,13 +11,14 @@ mod hub;
 mod process;
 mod proxy;
 mod services;
+mod spools;
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::time::timeout;
 
-use process::Version::{Current, V0_1, V0_2, V0_2_1, V0_2_2, V0_2_3, V0_2_4};
+use process::Version::{Current, V0_1, V0_2, V0_2_1, V0_2_2, V0_2_3, V0_2_4, V0_2_5};
 use process::{Peer, Version};
 use proxy::{Direction, Proxy};
 
@@ -195,7 +198,7 @@ macro_rules! against {
 }
 
 #[tokio::test]
-async fn v0_1_dials_current_without_naming_it() -> Result<()> {
+async fn v0_1_0_dials_current_without_naming_it() -> Result<()> {
     let mut pair = Pair::start(V0_1, Current).await?;
     let [a, b] = &mut pair.apps;
     let proxy = Proxy::to(b.address.clone()).await?;
@@ -203,9 +206,10 @@ async fn v0_1_dials_current_without_naming_it() -> Result<()> {
     pair.exchange(&[proxy]).await
 }
 
-against!(v0_1, V0_1);
-against!(v0_2, V0_2);
+against!(v0_1_0, V0_1);
+against!(v0_2_0, V0_2);
 against!(v0_2_1, V0_2_1);
 against!(v0_2_2, V0_2_2);
 against!(v0_2_3, V0_2_3);
 against!(v0_2_4, V0_2_4);
+against!(v0_2_5, V0_2_5);

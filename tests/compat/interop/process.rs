@@ -1,4 +1,4 @@
-//! A running `programs/peer` or `programs/service_peer`.
+//! A running peer of `programs`.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -21,11 +21,12 @@ pub(crate) enum Version {
     V0_2_2,
     V0_2_3,
     V0_2_4,
+    V0_2_5,
     Current,
 }
 
 impl Version {
-    /// Returns a command for a program that `.ci/release interop` has built. The process ends with its handle.
+    /// Returns a command for a program that `run` has built. The process ends with its handle.
     pub(crate) fn command(self, program: &str) -> Result<Command> {
         let mut command = Command::new(self.path(program)?);
         command.stdout(Stdio::piped()).kill_on_drop(true);
@@ -33,7 +34,7 @@ impl Version {
     }
 
     pub(crate) fn path(self, program: &str) -> Result<PathBuf> {
-        let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
+        let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target");
         let cache = env::var_os("NACP_CACHE").map_or_else(|| target.clone(), PathBuf::from);
         let target = match self {
             Self::V0_1 => cache.join("compat/0.1.0/target"),
@@ -42,12 +43,13 @@ impl Version {
             Self::V0_2_2 => cache.join("compat/0.2.2/target"),
             Self::V0_2_3 => cache.join("compat/0.2.3/target"),
             Self::V0_2_4 => cache.join("compat/0.2.4/target"),
+            Self::V0_2_5 => cache.join("compat/0.2.5/target"),
             Self::Current => target,
         };
         let path = target.join("debug").join(program);
         ensure!(
             path.exists(),
-            "{} is missing: run `.ci/release interop`",
+            "{} is missing: run `tests/compat/interop/run`",
             path.display()
         );
         Ok(path)
@@ -87,6 +89,10 @@ impl Peer {
             child,
             replies,
         })
+    }
+
+    pub(crate) async fn kill(mut self) -> Result<()> {
+        Ok(self.child.kill().await?)
     }
 
     /// Sends a command and checks the reply.

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 
 use crate::connect;
-use crate::process::Version::{Current, V0_2_4};
+use crate::process::Version::{Current, V0_2_4, V0_2_5};
 use crate::process::{Peer, Version};
 use crate::proxy::{Direction, Proxy};
 
@@ -178,26 +178,27 @@ macro_rules! on_route {
     };
 }
 
-mod v0_2_4 {
-    use super::Route::{Direct, Gateway};
-    use super::*;
+macro_rules! against {
+    ($release:ident, $old:expr) => {
+        mod $release {
+            use super::Route::{Direct, Gateway};
+            use super::*;
 
-    on_route!(old_dials_current, Direct(V0_2_4, Current));
-    on_route!(current_dials_old, Direct(Current, V0_2_4));
-    on_route!(
-        mixed_apps_at_a_current_gateway,
-        Gateway(V0_2_4, Current, Current)
-    );
-    on_route!(
-        mixed_apps_at_an_old_gateway,
-        Gateway(V0_2_4, V0_2_4, Current)
-    );
-    on_route!(
-        old_apps_at_a_current_gateway,
-        Gateway(V0_2_4, Current, V0_2_4)
-    );
-    on_route!(
-        current_apps_at_an_old_gateway,
-        Gateway(Current, V0_2_4, Current)
-    );
+            on_route!(old_dials_current, Direct($old, Current));
+            on_route!(current_dials_old, Direct(Current, $old));
+            on_route!(
+                mixed_apps_at_a_current_gateway,
+                Gateway($old, Current, Current)
+            );
+            on_route!(mixed_apps_at_an_old_gateway, Gateway($old, $old, Current));
+            on_route!(old_apps_at_a_current_gateway, Gateway($old, Current, $old));
+            on_route!(
+                current_apps_at_an_old_gateway,
+                Gateway(Current, $old, Current)
+            );
+        }
+    };
 }
+
+against!(v0_2_4, V0_2_4);
+against!(v0_2_5, V0_2_5);

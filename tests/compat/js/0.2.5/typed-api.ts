@@ -82,6 +82,18 @@ files.stream("rows");
 // @ts-expect-error A job with streams has no key.
 files.stream("rows", 3, { key: "k" });
 
+interface Control {
+  watches: { level: { value: number }; owner: { argument: { room: number }; value: string } };
+}
+
+const control = await new NApp().reach<Control>("control");
+for await (const level of control.watch("level")) level satisfies number;
+(await control.watch("owner", { room: 1 }, { headers: async () => ({ token: "t" }) }).recv()) satisfies string;
+// @ts-expect-error There may be no value yet.
+control.watch("level").latest satisfies number;
+// @ts-expect-error Missing argument.
+control.watch("owner");
+
 // Without a description, any name and argument is accepted.
 const options: Options = { jobs: { one: ({ anything }) => anything }, admit: (app) => app === "a" };
 const untyped = new NApp("untyped", { ...options, abilities: { two: (value) => value } });
