@@ -1,4 +1,4 @@
-# The slow checks: weekly, and on demand before a release. Each step of `.ci/release` is a job, so a failure skips no other.
+# The slow checks: weekly, and on demand before a release. Each step of `.ci/release` is a job, so that they run side by side.
 name: Release
 on:
   workflow_dispatch:
@@ -13,27 +13,28 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     outputs:
-      steps: ${{ steps.list.outputs.steps }}
+      commands: ${{ steps.list.outputs.commands }}
     steps:
       - uses: actions/checkout@v7
-      # `install_packaged` installs the archives of `package`, so they share a job.
       - id: list
         run: |
           names=$(.ci/release --help 2>&1 | sed -n 's/^steps: //p')
           test -n "$names"
-          steps=$(jq -Rc 'split(" ") - ["systemd", "package", "install_packaged"] + ["package install_packaged"]' <<<"$names")
-          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+          commands=$(jq -Rc 'split(" ") - ["systemd"] | map("release " + .) + ["long"]' <<<"$names")
+          echo "commands=$commands" >>"$GITHUB_OUTPUT"
 
-  step:
-    name: ${{ matrix.step }}
+  check:
+    name: ${{ matrix.command }}
     needs: list
     strategy:
       fail-fast: false
       matrix:
-        step: ${{ fromJSON(needs.list.outputs.steps) }}
+        command: ${{ fromJSON(needs.list.outputs.commands) }}
     runs-on: ubuntu-24.04
     container: rust:1.95-bookworm
-    timeout-minutes: 180
+    timeout-minutes: 300
+    env:
+      LONG_MINUTES: 240
     steps:
       - uses: actions/checkout@v7
         with:
@@ -44,12 +45,12 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 20
-      - run: rustup component add clippy
+      - run: rustup component add clippy rustfmt
+      # Several steps take Python, Node or Rust from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
-        if: matrix.step == 'wine_python'
         with:
           init-shell: none
-      - run: .ci/release ${{ matrix.step }}
+      - run: .ci/${{ matrix.command }}
 
   # systemd-nspawn needs privileges that a job's container lacks, so this runs on the virtual machine.
   systemd:

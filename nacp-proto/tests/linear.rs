@@ -161,6 +161,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "slow"]
     fn payloads_are_checked_decoded_and_encoded_in_linear_time(item in items()) {
         for (name, shape) in SHAPES {
             // Building an input takes longer than most of the checks.

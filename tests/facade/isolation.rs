@@ -17,7 +17,7 @@ pub(crate) fn passed_in_own_process() -> bool {
         .name()
         .expect("libtest names the thread after the test");
     let output = this_program()
-        .args(["--exact", test])
+        .args(["--include-ignored", "--exact", test])
         .env(IS_ISOLATED, "1")
         .output()
         .expect("the test binary starts");

@@ -128,6 +128,7 @@ over_lines! {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn many_items_that_nobody_reads_leave_the_newest_and_disturb_nobody() -> Outcome {
     if passed_in_own_process() {
         return Ok(());

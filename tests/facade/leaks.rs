@@ -134,6 +134,7 @@ async fn cycle(n: u32) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn many_cycles_leave_no_task_no_descriptor_and_no_memory_behind() -> Outcome {
     if crate::isolation::passed_in_own_process() {
         return Ok(());

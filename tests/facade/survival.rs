@@ -82,6 +82,7 @@ async fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_job_survives_its_caller_and_its_worker_however_often_they_are_killed() {
     let seed = std::env::var("NACP_SEED").map_or(1, |seed| seed.parse().unwrap());
     writeln!(io::stdout(), "NACP_SEED={seed}").unwrap();

@@ -274,6 +274,7 @@ fn send(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn dropped_futures_tear_no_frame_and_leave_no_waiter() -> Outcome {
     let rounds = if IS_RELEASE { 1000 } else { 200 };
     give_up_half_way(Net::Tcp, rounds, None).await

@@ -30,6 +30,7 @@ use self::supervisor::{Fault, Supervisor};
 use crate::cluster::{Outcome, secs, within};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_invariants_hold_on_redb() -> Outcome {
     run(None).await
 }

@@ -20,6 +20,7 @@ async fn queued(hub: &NApp) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn more_jobs_than_max_requests_are_all_queued() -> Outcome {
     Cluster::test(false, async |cluster| {
         capture();
@@ -133,6 +134,7 @@ async fn a_dropped_join_consumes_no_part(cluster: &mut Cluster) -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_hub_can_join_its_own_job_without_end() -> Outcome {
     Cluster::test(false, async |cluster| {
         cluster.config.max_jobs = 1;

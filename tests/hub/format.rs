@@ -80,6 +80,7 @@ async fn a_store_in_format_5_opens_whole() -> Outcome {
 
 /// Also copies the store to `NACP_RECORD_ARCHIVED`, if that is set.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_store_in_format_1_opens_whole_once_its_outcomes_are_archived() -> Outcome {
     let (folder, old) = unpack("1")?;
     let path = folder.path().join("archived.redb");

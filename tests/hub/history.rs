@@ -33,6 +33,7 @@ async fn list(app: &nacp::NApp, filter: impl FnOnce(&mut JobQuery)) -> Vec<Strin
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn outcomes_are_kept_for_seven_days_and_then_leave_the_store() -> Outcome {
     Cluster::test(false, async |cluster| {
         cluster.config.lease = secs(8000);

@@ -48,6 +48,7 @@ pub(crate) async fn copy_record(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn every_job_of_a_large_store_is_loaded_once_and_in_order() -> Outcome {
     Cluster::test(false, async |cluster| {
         let caller = cluster.start().await;

@@ -86,6 +86,7 @@ async fn inject_faults(
 
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "the counts are the report of a run")]
+#[ignore = "slow"]
 async fn the_invariants_hold_for_real_processes() -> Outcome {
     let seed = setting("NACP_SEED", getrandom::u64()?);
     let folder = std::env::temp_dir().join(format!("nacp-chaos-{:x}", getrandom::u32()?));

@@ -253,21 +253,24 @@ macro_rules! assert_fails {
 
 /// Makes each function a test in each topology. A function that is not listed is reported as dead code.
 macro_rules! in_each_topology {
-    ($($name:ident,)+) => {$(
+    ($($(#[$attribute:meta])* $name:ident,)+) => {$(
         mod $name {
             use crate::cluster::{Cluster, Outcome, Topology};
 
             #[tokio::test(start_paused = true)]
+            $(#[$attribute])*
             async fn callers_dial() -> Outcome {
                 Cluster::test(Topology::CallersDial, super::$name).await
             }
 
             #[tokio::test(start_paused = true)]
+            $(#[$attribute])*
             async fn workers_dial() -> Outcome {
                 Cluster::test(Topology::WorkersDial, super::$name).await
             }
 
             #[tokio::test(start_paused = true)]
+            $(#[$attribute])*
             async fn gateway() -> Outcome {
                 Cluster::test(Topology::Gateway, super::$name).await
             }

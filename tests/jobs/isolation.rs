@@ -9,6 +9,7 @@ use crate::work::{key, work};
 
 in_each_topology! {
     only_the_job_that_crashes_the_process_is_quarantined,
+    #[ignore = "slow"]
     results_do_not_keep_their_arguments,
     one_caller_cannot_take_all_slots_and_a_refusal_names_the_limit,
     one_caller_cannot_evict_the_results_of_another,

@@ -147,6 +147,7 @@ fn paused_runtime() -> Runtime {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_clients_leave_no_task_slot_or_memory_behind() {
     let left = measure(|| paused_runtime().block_on(run())).bytes_current;
     // A thread keeps a few KiB of buffers for reuse. Any allocation for each client would exceed this.
@@ -155,6 +156,7 @@ fn a_thousand_clients_leave_no_task_slot_or_memory_behind() {
 
 /// The other test would miss what only the end of a link frees.
 #[test]
+#[ignore = "slow"]
 fn a_lasting_link_does_not_grow_with_its_streams_and_watches() {
     const ROUNDS: i64 = 500;
     let runtime = paused_runtime();

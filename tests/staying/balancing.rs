@@ -214,6 +214,7 @@ async fn a_client_takes_the_first_slot_that_any_server_has() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn the_restart_of_a_gateway_repeats_no_keyed_job() {
     for run in 0..60 {
         let site = Site::default();
@@ -250,6 +251,7 @@ async fn the_restart_of_a_gateway_repeats_no_keyed_job() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn the_restart_of_a_dispatcher_that_its_workers_dial_repeats_no_keyed_job() {
     let submit = |dispatcher: &NApp| {
         let lab = LabClient::any(dispatcher);

@@ -17,6 +17,7 @@ async fn serve(wire: &Wire) -> NApp {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_crowd_on_a_slow_line_waits_for_places_instead_of_evicting_itself() {
     let (wire, mut agents) = (Wire::default(), Vec::new());
     let _server = serve(&wire).await;

@@ -12,8 +12,8 @@ use markdown::{pages, root};
 /// The start of a command, the file that runs it (possibly with other sizes or filters), and the text there that does so.
 #[rustfmt::skip]
 const RUNNERS: &[(&str, &str, &str)] = &[
-    (".ci/release fleet_chaos", ".ci/release", "step_fleet_chaos"),
-    ("benches/peers/measure ", ".ci/release", "benches/peers/measure --rounds"),
+    (".ci/long fleet_chaos", ".ci/long", "step_fleet_chaos"),
+    ("benches/peers/measure ", ".ci/long", "benches/peers/measure --rounds"),
     ("cargo add ", ".ci/standalone", "/^cargo add /"),
     ("cargo bench -p ", ".ci/release", "cargo bench --workspace"),
     ("cargo fuzz cmin ", ".ci/release", "cargo fuzz cmin"),
@@ -67,7 +67,36 @@ fn targets_exist(words: &[&str]) -> bool {
     };
     let package = root().join(value("-p").filter(|name| *name != "nacp").unwrap_or("."));
     let test = value("--test").map(|name| package.join("tests").join(name));
-    package.exists() && test.is_none_or(|test| test.exists() || test.with_extension("rs").exists())
+    package.exists()
+        && test.is_none_or(|test| test.exists() || test.with_extension("rs").exists())
+        && (!words.starts_with(&["cargo", "test"]) || filters_match(words, &package))
+}
+
+/// Cargo succeeds if a filter matches no test. This returns whether each part of each filter is in the package's source.
+fn filters_match(words: &[&str], package: &Path) -> bool {
+    let has_value = |flag| ["-p", "--test", "--test-threads"].contains(&flag);
+    let filters = words[1..]
+        .windows(2)
+        .filter_map(|pair| (!has_value(pair[0]) && !pair[1].starts_with('-')).then_some(pair[1]));
+    let mut parts = filters.flat_map(|filter| filter.split("::"));
+    parts.all(|part| mentions(&package.join("src"), part) || mentions(&package.join("tests"), part))
+}
+
+fn mentions(path: &Path, name: &str) -> bool {
+    match fs::read_dir(path) {
+        Ok(mut entries) => entries.any(|entry| mentions(&entry.unwrap().path(), name)),
+        Err(_) => ["fn", "mod"]
+            .map(|item| format!("{item} {name}"))
+            .iter()
+            .any(|it| read(path).contains(it)),
+    }
+}
+
+#[test]
+fn a_filter_must_start_the_name_of_a_function_or_module() {
+    let command = |filter| ["cargo", "test", "-p", "nacp-link", "--", filter];
+    assert!(targets_exist(&command("enumeration::all_schedules")));
+    assert!(!targets_exist(&command("enumeration::no_such_test")));
 }
 
 #[test]

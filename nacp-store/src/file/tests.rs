@@ -205,6 +205,7 @@ fn a_new_store_has_format_3() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_a_creation_leaves_a_blank_file_or_a_store() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     for steps in 0.. {
@@ -236,6 +237,7 @@ async fn the_store_recovers_from_an_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
     let mut growing = batch(3);
     growing.push((vec![99], Some(vec![9; 2 << 20])));
@@ -287,6 +289,7 @@ fn after_one_failed_step_the_file_matches_the_reported_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_a_write_is_atomic_and_keeps_what_was_acknowledged() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let [image, _] = format_3();
@@ -368,6 +371,7 @@ fn new_and_upgraded_files_are_private_and_open_in_redb_3() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_the_upgrade_loses_nothing() {
     let mut rng = ChaCha8Rng::seed_from_u64(2);
     for (image, entries) in released_stores() {
@@ -420,6 +424,7 @@ fn sealed_images() -> [Image; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bit_flip_in_the_header_is_refused_or_harmless() {
     for image in sealed_images() {
         // Every bit up to the end of the size, and a sample of the rest.
@@ -440,6 +445,7 @@ fn a_damaged_commit_id_does_not_select_the_previous_commit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bit_flip_in_a_page_is_refused_or_harmless() {
     let mut rng = ChaCha8Rng::seed_from_u64(3);
     for image in sealed_images() {
@@ -454,6 +460,7 @@ fn a_bit_flip_in_a_page_is_refused_or_harmless() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_a_recovery_leaves_every_leaf_allocated() {
     let entries = |keys: Range<u8>| keys.map(|key| (vec![key], vec![key; 200 * usize::from(key)]));
     let changes = |keys| Vec::from_iter(entries(keys).map(|(key, value)| (key, Some(value))));

@@ -24,6 +24,7 @@ fn after_a_burst() -> super::Image {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_of_freeing_space_loses_nothing() {
     let mut rng = ChaCha8Rng::seed_from_u64(6);
     let image = after_a_burst();
@@ -42,6 +43,7 @@ fn a_crash_at_any_step_of_freeing_space_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_goes_on_after_a_compaction_has_failed_at_any_step() {
     let image = after_a_burst();
     for steps in 0.. {
@@ -105,6 +107,7 @@ fn fill(engine: &mut Engine, rng: &mut ChaCha8Rng, mut largest: u32) -> u8 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_that_has_filled_its_volume_can_be_reopened_emptied_and_filled_again() {
     for (seed, largest) in (0..).zip([30_000, 300_000, 1_000_000, 2_000_000]) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
