@@ -66,6 +66,10 @@ pub(super) enum CallKind {
     Unregister,
     /// A notice of abandoned calls.
     Abandon,
+    /// A status of a job.
+    Status,
+    /// A part of the job with this request.
+    Part(MessageId),
 }
 
 impl Call {
@@ -115,7 +119,11 @@ impl Calls {
                 cold_path();
                 self.streams.closed(&of)
             }
-            CallKind::Ability | CallKind::Unregister | CallKind::Abandon => {}
+            CallKind::Ability
+            | CallKind::Unregister
+            | CallKind::Abandon
+            | CallKind::Status
+            | CallKind::Part(_) => {}
         }
         out.settle(
             call.token,
@@ -184,6 +192,13 @@ impl Calls {
         Some(id)
     }
 
+    /// Gives a call that has just expired another deadline.
+    pub(super) fn extend(&mut self, id: MessageId, deadline: Option<Instant>) {
+        if let Some(call) = self.waiting.remove(&id) {
+            self.insert(id, Call { deadline, ..call });
+        }
+    }
+
     /// Removes a call that gets no response, with what depends on it. Returns its token.
     pub(super) fn end(
         &mut self,
@@ -200,7 +215,11 @@ impl Calls {
             // If the subscription survives, its next event triggers another unsubscribe.
             CallKind::Unsubscribe(of) => self.streams.closed(of),
             CallKind::Abandon => self.abandoned = None,
-            CallKind::Ability | CallKind::Job(_) | CallKind::Unregister => {}
+            CallKind::Ability
+            | CallKind::Job(_)
+            | CallKind::Unregister
+            | CallKind::Status
+            | CallKind::Part(_) => {}
         }
         call.token
     }
@@ -304,7 +323,7 @@ impl Calls {
 
     // ---- getters
 
-    fn kind_of(&self, id: &MessageId) -> Option<&CallKind> {
+    pub(super) fn kind_of(&self, id: &MessageId) -> Option<&CallKind> {
         self.waiting.get(id).map(|call| &call.kind)
     }
 

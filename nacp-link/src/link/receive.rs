@@ -193,6 +193,8 @@ impl Link {
             CallKind::Abandon => self.send_abandoned(out),
             CallKind::Ability
             | CallKind::Job(_)
+            | CallKind::Status
+            | CallKind::Part(_)
             | CallKind::Subscribe
             | CallKind::Unsubscribe(_) => {
                 self.calls.complete(&self.cx, call, response, out);

@@ -174,6 +174,10 @@ impl Link {
         let Some(id) = self.calls.expire_first(out) else {
             return;
         };
+        if self.is_tell_pending(&id) {
+            self.calls.extend(id, self.tell_deadline(out));
+            return out.touch(self.cx.key);
+        }
         let is_acknowledged = !self.outbound.holds(&id);
         if self.outbound.cancel(&id) {
             self.calls.report_unstarted(&id, out);

@@ -1,6 +1,7 @@
 //! What our handlers and our bus send to the app: responses, progress and events (specification, sections 8 and 15).
 
 use std::hint::cold_path;
+use std::time::Instant;
 
 use nacp_proto::{Body, MessageId, Outcome, Payload, RequestKind, RequestOptions, Response, Text};
 use nacp_queue::Rank;
@@ -211,18 +212,36 @@ impl Link {
             payload: payload.clone(),
             options: Some(Box::new(options)),
         };
-        // An overflow policy can lose a status or its response, and the call would then stay open as long as the link. The limit
-        // outlasts a disconnect. A part has none, because its reader may take any time.
-        let config = &self.cx.config;
-        let limit = config
-            .reconnect_grace
-            .saturating_add(config.response_timeout);
+        let kind = match what {
+            Tell::Part => CallKind::Part(request.clone()),
+            Tell::State => CallKind::Status,
+        };
         let call = Call {
             token,
-            deadline: out.after(limit).filter(|_| what == Tell::State),
-            ..Call::internal(CallKind::Ability)
+            deadline: self.tell_deadline(out),
+            ..Call::internal(kind)
         };
         self.call(body, Rank::Usual, call, out).map(drop)
+    }
+
+    /// An overflow policy can lose a status, a part or their response, and the call would then stay open as long as the link. This
+    /// deadline outlasts a disconnect, after which a response may still be replayed.
+    pub(super) fn tell_deadline(&self, out: &Out) -> Option<Instant> {
+        let config = &self.cx.config;
+        out.after(
+            config
+                .reconnect_grace
+                .saturating_add(config.response_timeout),
+        )
+    }
+
+    /// Returns whether a call is a status or a part that may just be slow. A job's reader may take any time for a part.
+    pub(super) fn is_tell_pending(&self, id: &MessageId) -> bool {
+        match self.calls.kind_of(id) {
+            Some(CallKind::Status) => self.outbound.holds(id),
+            Some(CallKind::Part(job)) => self.outbound.holds(id) || self.inbound.is_running(job),
+            _ => false,
+        }
     }
 
     /// Sends a progress update with backpressure.

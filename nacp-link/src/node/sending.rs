@@ -275,8 +275,10 @@ impl Node {
 
     /// Sends a partial result or status reliably, in order with the job's progress. The token settles as
     /// [`Settlement::Answered`](crate::Settlement::Answered) when the caller has consumed it. A foreign app receives a
-    /// partial result as a progress update. A status settles as `timeout` if it has no response within the grace period plus the
-    /// response timeout.
+    /// partial result as a progress update.
+    ///
+    /// The message is checked after each grace period plus response timeout. If it has left the outbox by then, a status settles as
+    /// `timeout`, and so does a partial result whose job has ended.
     ///
     /// # Errors
     /// As [`process`](Self::process); `refused` for a status to a foreign app.

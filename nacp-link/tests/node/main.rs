@@ -47,6 +47,7 @@ mod room;
 mod settings;
 mod settlement;
 mod several;
+mod statuses;
 mod streams;
 mod strict;
 mod subscriptions;

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use std::time::{Duration, Instant};
 
+use nacp_link::OverflowPolicy;
+
 use super::host::{Host, Input};
 use super::network::Network;
 use super::oracle;
@@ -76,7 +78,13 @@ impl World {
         }
         self.wait_while(PATIENCE, oracle::unfinished);
         // A worker waits longer than the grace period for the response to a status that was evicted (15.2.2).
-        self.wait_while(PATIENCE + self.env.setup.grace(), |env, host| {
+        let setup = &self.env.setup;
+        let evicts = matches!(
+            setup.overflow,
+            OverflowPolicy::Evict | OverflowPolicy::Strict
+        );
+        let patience = PATIENCE + if evicts { setup.grace() } else { 0 };
+        self.wait_while(patience, |env, host| {
             oracle::unfinished(env, host).or_else(|| oracle::leak(host))
         });
         self.env.jobs.iter().for_each(oracle::check_job);

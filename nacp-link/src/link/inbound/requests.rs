@@ -192,6 +192,10 @@ impl Inbound {
         sorted_ids(&self.running, |_, running| !running.is_unstarted)
     }
 
+    pub(crate) fn is_running(&self, request: &MessageId) -> bool {
+        self.running.contains_key(request)
+    }
+
     /// Fails if the request has finished or is not a job.
     pub(crate) fn job(&mut self, request: &MessageId) -> Result<&mut Running, Undelivered> {
         let running = self.running.get_mut(request);
