@@ -52,6 +52,7 @@ test_matching() {
 }
 
 # Sets `more_tests` to the arguments that select the test targets with `test = false`. Even `--all-targets` leaves those out.
+# They need a command of their own, because Cargo ignores them beside `--tests` or `--all-targets`.
 find_more_tests() {
     local names
     need_debian jq

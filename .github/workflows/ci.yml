@@ -39,7 +39,7 @@ jobs:
       - run: .ci/release interop
         if: ${{ !cancelled() }}
 
-  # The README's two commands, with each system's default settings of Git.
+  # The README's two commands and the tests of processes and files, with each system's default settings of Git.
   systems:
     strategy:
       fail-fast: false
@@ -54,3 +54,5 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo run -p nacp-cli -- demo
       - run: cargo test --workspace
+      - run: cargo test --workspace --test cli --test service --test compat --test compat_cli --test layering --test sessions
+      - run: cargo test --workspace --config .ci/optimize.toml --lib -- --ignored

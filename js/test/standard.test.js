@@ -79,7 +79,7 @@ for (const [what, create] of [
   });
 }
 
-// `.ci/release node` runs this on a version that has one.
+// `.ci/release new_node` runs this on a version that has one.
 const lacksWebSocket = Number.parseInt(process.versions.node) < 22;
 
 test("Node's own WebSocket is used first, and ws after a connection has gone silent", { skip: lacksWebSocket }, async (t) => {
