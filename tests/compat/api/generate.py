@@ -34,7 +34,7 @@ CRATES = {
 # Unstable traits, and `Drop`: whether a type or its field has the destructor is not part of the API.
 IGNORED_TRAITS = {"Drop", "Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
 # Traits that only name a set of bounds. Their blanket impl leaves no type to implement them for.
-ALIAS_TRAITS = {"Source"}
+ALIAS_TRAITS = {"HoldError", "Source"}
 PRELUDE = re.compile(
     r"std::(?:(?:option|result|string|vec|boxed|clone|default|convert|future|cmp)::(?!Infallible|Ordering)"
     r"|marker::(?!Phantom)|ops::(?=Fn))"

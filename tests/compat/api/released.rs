@@ -3077,8 +3077,6 @@ const _: () = { fn f<'e>(x: Box<nacp::Health>) -> Box<impl ?Sized + Send + Sync 
 const _: () = { fn f<'e, 'de>(x: Box<nacp::Health>) -> Box<impl ?Sized + serde::Deserialize<'de>> { x } };
 
 // nacp_jobs::HoldError
-const _: () = { fn f(_: &dyn nacp_jobs::HoldError) {} };
-const _: () = { #[derive(Debug)] struct S<W>(W); impl<W: nacp_jobs::HoldError> nacp_jobs::HoldError for S<W> {  } };
 const _: () = { fn f<'e, T>(x: Box<T>) -> Box<impl ?Sized + nacp_jobs::HoldError> where T: std::any::Any + std::fmt::Display + std::fmt::Debug + Send + Sync { x } };
 
 // nacp_jobs::HoldId
@@ -3764,8 +3762,8 @@ const _: () = { async fn f<'s>(a0: &'s nacp_runtime::Invocation) -> Option<nacp:
 const _: () = { fn f<'s>(a0: &'s nacp_runtime::Invocation) { is_send(<nacp_runtime::Invocation>::next_signal(a0)) } };
 const _: () = { async fn f<'s>(a0: &'s nacp_runtime::Invocation) -> Result<(), nacp::Interrupted> { <nacp_runtime::Invocation>::pause_point(a0).await } };
 const _: () = { fn f<'s>(a0: &'s nacp_runtime::Invocation) { is_send(<nacp_runtime::Invocation>::pause_point(a0)) } };
-const _: () = { async fn f<'s, T>(a0: &'s nacp_runtime::Invocation, a1: tokio::sync::Receiver<T>, a2: nacp::proto::Form) -> Result<(), nacp::stream::StreamError> where T: serde::Serialize { <nacp_runtime::Invocation>::serve_watch::<T>(a0, a1, a2).await } };
-const _: () = { fn f<'s, T>(a0: &'s nacp_runtime::Invocation, a1: tokio::sync::Receiver<T>, a2: nacp::proto::Form) where T: serde::Serialize, T: Send + Sync { is_send(<nacp_runtime::Invocation>::serve_watch::<T>(a0, a1, a2)) } };
+const _: () = { async fn f<'s, T>(a0: &'s nacp_runtime::Invocation, a1: tokio::sync::watch::Receiver<T>, a2: nacp::proto::Form) -> Result<(), nacp::stream::StreamError> where T: serde::Serialize { <nacp_runtime::Invocation>::serve_watch::<T>(a0, a1, a2).await } };
+const _: () = { fn f<'s, T>(a0: &'s nacp_runtime::Invocation, a1: tokio::sync::watch::Receiver<T>, a2: nacp::proto::Form) where T: serde::Serialize, T: Send + Sync { is_send(<nacp_runtime::Invocation>::serve_watch::<T>(a0, a1, a2)) } };
 const _: () = { fn f<'s>(a0: &'s nacp_runtime::Invocation) -> Option<(nacp_runtime::StreamWriter, nacp_runtime::StreamReader)> { <nacp_runtime::Invocation>::streams(a0) } };
 const _: () = { fn f<'e>(x: Box<nacp_runtime::Invocation>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug + Clone> { x } };
 const _: () = { fn f<'e>(x: Box<nacp::middleware::Incoming>) -> Box<impl ?Sized + AsRef<nacp_runtime::Invocation>> { x } };

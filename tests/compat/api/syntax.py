@@ -51,6 +51,8 @@ class Printer:
             return self.public[path]
         if crate in ("core", "alloc", "std"):
             return f"std::{path[1]}::{name}"
+        if path[:3] == ("tokio", "sync", "watch"):
+            return "::".join(path)
         if crate in ("tokio", "tokio_util"):
             return f"{crate}::{path[1]}::{name}"
         return f"{EXTERNAL_MODULES.get(name, crate)}::{name}"
