@@ -95,7 +95,7 @@ fn no_tracked_file_is_a_symbolic_link() {
 #[test]
 fn no_tracked_file_gets_the_line_ends_of_the_platform() {
     let mut converted = tracked("--eol");
-    converted.retain(|(ends, _)| !ends.contains("eol=lf"));
+    converted.retain(|(ends, _)| !ends.contains("eol=lf") && !ends.contains("attr/-text"));
     assert_eq!(converted, []);
 }
 
