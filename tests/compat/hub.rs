@@ -98,7 +98,7 @@ impl Apps {
     }
 }
 
-async fn every_job_is_listed(apps: &Apps) -> Result<()> {
+async fn every_job_is_listed(apps: &Apps, abort_error: &str) -> Result<()> {
     let history = apps.history().await?;
     let listed: Vec<_> = history
         .iter()
@@ -114,8 +114,6 @@ async fn every_job_is_listed(apps: &Apps) -> Result<()> {
         AttemptEnd::Aborted,
     ]
     .map(|end| vec![Some(end)]);
-    // The abort reached the handler while it was sending its part.
-    let interrupted = "undelivered: discarded";
     let expected = [
         ("queued-b", "queued", Some(3), vec![], None),
         ("queued-a", "queued", Some(2), vec![], None),
@@ -123,7 +121,7 @@ async fn every_job_is_listed(apps: &Apps) -> Result<()> {
         ("paused", "paused", None, vec![None], None),
         ("running", "running", None, vec![None], None),
         ("delayed", "delayed", None, failed.clone(), None),
-        ("aborted", "aborted", None, aborted, Some(interrupted)),
+        ("aborted", "aborted", None, aborted, Some(abort_error)),
         ("failed", "failed", None, failed, Some("out of film")),
         ("succeeded", "succeeded", None, succeeded, None),
     ];
@@ -150,11 +148,6 @@ async fn outcomes_are_retained(apps: &Apps) -> Result<()> {
     let abort = apps.join("render", "aborted").await;
     assert!(matches!(abort, Err(RequestError::Aborted(_))), "{abort:?}");
     Ok(())
-}
-
-async fn nothing_has_changed(apps: &Apps) -> Result<()> {
-    every_job_is_listed(apps).await?;
-    outcomes_are_retained(apps).await
 }
 
 async fn every_job_continues(apps: &Apps) -> Result<()> {
@@ -272,8 +265,17 @@ impl Store {
     }
 }
 
-/// Starts three hubs in turn. The first may migrate the store.
+/// Checks a fixture in which the abort reached the handler while it was sending its part. The writer leaves that to chance.
 fn check(store: &Store) -> Result<()> {
+    check_with(store, "undelivered: discarded")
+}
+
+/// Starts three hubs in turn. The first may migrate the store.
+fn check_with(store: &Store, abort_error: &str) -> Result<()> {
+    let nothing_has_changed = async |apps: &Apps| {
+        every_job_is_listed(apps, abort_error).await?;
+        outcomes_are_retained(apps).await
+    };
     store.serve(config(CENTURY), nothing_has_changed)?;
     store.serve(config(CENTURY), nothing_has_changed)?;
     store.serve(config(Duration::from_millis(1)), every_job_continues)
@@ -349,12 +351,12 @@ fn the_database_of_a_killed_0_2_4_hub_opens_whole() -> Result<()> {
 
 #[test]
 fn the_file_of_a_killed_0_2_5_hub_opens_whole() -> Result<()> {
-    check(&Store::file("0.2.5", "hub-killed")?)
+    check_with(&Store::file("0.2.5", "hub-killed")?, "told to end")
 }
 
 #[test]
 fn the_file_of_a_drained_0_2_5_hub_opens_whole() -> Result<()> {
-    check(&Store::file("0.2.5", "hub-drained")?)
+    check_with(&Store::file("0.2.5", "hub-drained")?, "told to end")
 }
 
 #[cfg(target_os = "linux")]
