@@ -133,7 +133,7 @@ need_prebuilt() {
 # run_steps "ALL STEPS" [STEP...] calls step_STEP for each step given, or for all of them. A failure skips no later step.
 # Bash ignores `set -e` inside a condition, so this must not be called in one.
 run_steps() {
-    local step started steps result failed=()
+    local step started steps result failed_steps=()
     read -ra steps <<<"$1"
     shift
     for step; do
@@ -152,9 +152,9 @@ run_steps() {
         )
         result=$?
         set -e
-        if ((result == 0)); then result=ok; else result=FAILED failed+=("$step"); fi
+        if ((result == 0)); then result=ok; else result=FAILED failed_steps+=("$step"); fi
         echo "step $step: $result in $((SECONDS - started)) s"
     done
-    ((${#failed[@]} == 0)) || echo "failed steps: ${failed[*]}" >&2
-    ((${#failed[@]} == 0))
+    ((${#failed_steps[@]} == 0)) || echo "failed steps: ${failed_steps[*]}" >&2
+    ((${#failed_steps[@]} == 0))
 }
