@@ -131,9 +131,10 @@ need_prebuilt() {
 }
 
 # run_steps "ALL STEPS" [STEP...] calls step_STEP for each step given, or for all of them. A failure skips no later step.
+# If `budget` is set, in seconds, each step finds the end of its share of what is left in `deadline`.
 # Bash ignores `set -e` inside a condition, so this must not be called in one.
 run_steps() {
-    local step started steps result failed_steps=()
+    local step started deadline steps result failed_steps=()
     read -ra steps <<<"$1"
     shift
     for step; do
@@ -145,6 +146,9 @@ run_steps() {
     (($#)) || set -- "${steps[@]}"
     for step; do
         started=$SECONDS
+        # shellcheck disable=SC2034
+        deadline=$((started + (${budget:-0} - started) / $#))
+        shift
         set +e
         (
             set -e
@@ -158,3 +162,23 @@ run_steps() {
     ((${#failed_steps[@]} == 0)) || echo "failed steps: ${failed_steps[*]}" >&2
     ((${#failed_steps[@]} == 0))
 }
+
+# beside "STEP..." COMMAND... runs the steps while the command runs in the background, and then shows the command's output.
+beside() (
+    output=$(mktemp)
+    # In a group of its own, the command can be stopped together with its children.
+    set -m
+    "${@:2}" >"$output" 2>&1 </dev/null &
+    lane=$!
+    set +m
+    trap 'kill -- "-$lane" 2>/dev/null || true; rm "$output"' EXIT
+    set +e
+    (
+        set -e
+        run_steps "$1"
+    )
+    result=$?
+    wait "$lane" || result=$?
+    cat "$output"
+    exit "$result"
+)
