@@ -136,10 +136,7 @@ async fn tls_parameters_mean_what_they_do_in_libpq() {
     }
     server.write("revoked.crl", &revocation_list(&ca, 7));
     server.write("other.crl", &revocation_list(&ca, 8));
-    server.write(
-        "pg_hba.conf",
-        "hostssl all postgres all cert\nhostssl all all all scram-sha-256\n",
-    );
+    server.require_tls();
     let folder = server.folder().display().to_string();
     let url = |host: &str, port: u16, parameters: &str| {
         format!("postgres://nacp:secret@{host}:{port}/nacp?hostaddr=127.0.0.1&{parameters}")
@@ -262,10 +259,7 @@ async fn version_1_certificates_work_unless_the_server_must_be_verified() {
     server.write("ca.key", &ca.key().serialize_pem());
     issue_version_1(&server, "server", "localhost");
     issue_version_1(&server, "client", "postgres");
-    server.write(
-        "pg_hba.conf",
-        "hostssl all postgres all cert\nhostssl all all all scram-sha-256\n",
-    );
+    server.require_tls();
     let port = server.listen(&["--ssl=on", "--ssl_ca_file=ca.crt"]).await;
     let url = |parameters: &str| {
         format!("postgres://nacp:secret@127.0.0.1:{port}/nacp?{parameters}")

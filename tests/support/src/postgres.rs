@@ -51,7 +51,7 @@ impl Server {
         server
     }
 
-    /// Returns an archive of a new server's data. `initdb` costs more than most tests.
+    /// Returns an archive of a new server's data. `initdb` costs more than most tests, and so would a copy of all that it writes.
     async fn template() -> Vec<u8> {
         let mut server = Self::empty();
         output(server.command("initdb").args([
@@ -60,6 +60,7 @@ impl Server {
             "-Atrust",
             "--no-sync",
             "--no-locale",
+            "--wal-segsize=1",
         ]));
         server.write(
             "pg_hba.conf",
@@ -67,10 +68,16 @@ impl Server {
         );
         server.start().await;
         let set_up = [
+            // Each connection would otherwise cost the server 4,096 rounds of hashing.
+            "-cSET password_encryption = md5",
             "-cCREATE USER nacp PASSWORD 'secret'",
-            "-cCREATE DATABASE nacp OWNER nacp",
+            "-cALTER DATABASE template1 IS_TEMPLATE false",
+            "-cALTER DATABASE template1 OWNER TO nacp",
+            "-cALTER DATABASE template1 RENAME TO nacp",
+            "-cALTER DATABASE template0 IS_TEMPLATE false",
+            "-cDROP DATABASE template0",
         ];
-        output(server.psql().args(set_up));
+        output(server.psql().arg("-vON_ERROR_STOP=1").args(set_up));
         server.stop();
         let tar = server
             .command("tar")
@@ -232,6 +239,15 @@ impl Server {
         output(self.psql().args(["-dnacp", "-c", sql]))
     }
 
+    /// From the next start, admits only TLS: the superuser with a certificate, and `nacp` with SCRAM.
+    pub fn require_tls(&self) {
+        self.sql("ALTER USER nacp PASSWORD 'secret'");
+        self.write(
+            "pg_hba.conf",
+            "hostssl all postgres all cert\nhostssl all all all scram-sha-256\n",
+        );
+    }
+
     /// Restarts with these options and a loopback port, which TLS needs. Returns the port.
     pub async fn listen(&mut self, options: &[&str]) -> u16 {
         self.stop();
@@ -256,6 +272,8 @@ impl Server {
         command
             .args(["-D.", "-h", "", "--fsync=off", "-k"])
             .arg(self.folder());
+        // With small segments, the defaults would keep too little of the log for a replica that lags.
+        command.args(["--max-wal-size=1GB", "--wal-keep-size=64MB"]);
         command
             .args(&self.options)
             .stderr(File::create(&log).unwrap());
