@@ -241,6 +241,7 @@ impl Server {
 
     /// From the next start, admits only TLS: the superuser with a certificate, and `nacp` with SCRAM.
     pub fn require_tls(&self) {
+        // The template stores the password as MD5, which is quick to make. SCRAM needs it in its own form.
         self.sql("ALTER USER nacp PASSWORD 'secret'");
         self.write(
             "pg_hba.conf",
