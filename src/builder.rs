@@ -481,7 +481,6 @@ impl Builder {
     }
 
     // The body of an async function is compiled by each crate that awaits it, unless it is behind a trait object.
-    #[inline(never)]
     fn start_boxed(self) -> BoxFuture<'static, Result<NApp, StartError>> {
         Box::pin(self.start_node())
     }

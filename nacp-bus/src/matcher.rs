@@ -148,7 +148,7 @@ impl<T> Matcher<T> {
             slot,
         };
         let mut keys: Vec<_> = entries.iter().map(key).collect();
-        sort(&mut keys);
+        keys.sort_unstable();
         keys.iter()
             .map(|key| entries.remove(key.slot).value)
             .collect()
@@ -190,7 +190,7 @@ impl<T> Matcher<T> {
     fn in_order(&self, leaves: &[NodeId]) -> impl Iterator<Item = Hit<'_, T>> {
         let hits = leaves.iter().flat_map(|&leaf| self.under(leaf));
         let mut keys: SmallVec<[Key; 16]> = hits.map(|(key, _)| key).collect();
-        sort(&mut keys);
+        keys.sort_unstable();
         keys.into_iter().map(|key| (key, &self.entries[key.slot]))
     }
 
@@ -220,11 +220,6 @@ impl<T> Matcher<T> {
 }
 
 type Hit<'a, T> = (Key, &'a Entry<T>);
-
-/// Puts keys in insertion order. It is not generic, because a sort compiles to several kilobytes.
-fn sort(keys: &mut [Key]) {
-    keys.sort_unstable();
-}
 
 impl<T> Default for Matcher<T> {
     fn default() -> Self {

@@ -1,7 +1,5 @@
 //! Shared buffers for small records, which save two allocations per message.
 
-use std::hint::cold_path;
-
 use bytes::BytesMut;
 use nacp_proto::{Compact, Encoded};
 
@@ -23,7 +21,6 @@ impl Arena {
     pub(crate) fn encode(&mut self, link: LinkKey, message: &Compact<'_>) -> Encoded {
         let len = message.encoded_len();
         if self.link != link || self.free.capacity() < len {
-            cold_path();
             let grown = if self.link == link {
                 MAX_CHUNK.min(2 * self.chunk_len)
             } else {

@@ -39,7 +39,6 @@ pub(crate) use send::{signal_body, subscribe_body};
 pub(crate) use session::{CurrentMessages, Stamp};
 pub(crate) use state::{RelayLimits, Route};
 
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -123,7 +122,7 @@ impl Link {
     }
 
     /// Follows every change: queues what was held back, wakes a waiting sender, and re-arms the timer.
-    #[inline(never)]
+    #[inline]
     pub(crate) fn update(&mut self, out: &mut Out) {
         self.flush_events(out);
         if self.inbound.next_progress().is_some() {
@@ -137,16 +136,12 @@ impl Link {
     // ---- deadlines
 
     /// Visits the deadlines in the order of [`Due`], before any postponement.
-    #[inline(always)]
+    #[inline]
     fn each_deadline(&self, mut visit: impl FnMut(Option<Instant>, Due)) {
         let Context { state, session, .. } = &self.cx;
         match *state {
-            State::Connecting { grace } | State::Offline { grace, .. } => {
-                cold_path();
-                visit(grace, Due::Grace)
-            }
+            State::Connecting { grace } | State::Offline { grace, .. } => visit(grace, Due::Grace),
             State::Leaving { deadline, .. } => {
-                cold_path();
                 visit(deadline, Due::Leaving);
                 visit(self.calls.next_unregister(), Due::Unregister);
             }
@@ -163,7 +158,6 @@ impl Link {
         visit(self.outbound.next_room_check(), Due::Room);
     }
 
-    #[cold]
     fn next_deadline(&self) -> Option<(Instant, Due)> {
         let mut next = None;
         self.each_deadline(|at, due| {
@@ -223,7 +217,6 @@ impl Link {
         self.set_alarm(out);
     }
 
-    #[cold]
     pub(crate) fn heartbeat_accepted(&mut self, out: &mut Out) {
         self.liveness.heartbeat_accepted(&self.cx, out);
     }

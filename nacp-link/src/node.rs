@@ -256,7 +256,6 @@ impl Node {
             || !self.memory.is_ample()
     }
 
-    #[inline(never)]
     fn finish_batch(&mut self) {
         self.update_touched();
         self.broadcast_if_due();

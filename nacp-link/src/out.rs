@@ -123,7 +123,6 @@ impl Out {
         }
     }
 
-    #[cold]
     fn advance_wall_clock(&mut self) {
         let (start, unix_ms) = self.epoch;
         let elapsed = self.now.saturating_duration_since(start);

@@ -4,7 +4,6 @@ mod acks;
 mod transfers;
 
 use std::collections::VecDeque;
-use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -298,7 +297,7 @@ impl Peer {
 
     // ---- the way out
 
-    #[inline(always)]
+    #[inline]
     fn transmit(&mut self, lane: Lane, encoded: Encoded, out: &mut Out) {
         self.acknowledge_before(&encoded, out);
         self.sent.count(lane);
@@ -382,7 +381,7 @@ impl Peer {
     }
 
     /// Hands a message to the transport in the bulk lane.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn submit(&mut self, encoded: Encoded, of: Submitter, out: &mut Out) {
         let bytes = encoded.len() as u64;
         if let Submitter::Relayed(from) = of {
@@ -459,7 +458,6 @@ impl Peer {
     }
 
     /// A relayed message is accepted: `control` if it is one of that lane.
-    #[inline(never)]
     fn relayed_accepted(&mut self, from: LinkKey, bytes: u64, control: u64) {
         self.relayed_control -= control;
         if let Some(relayed) = self.relayed.get_mut(&from) {
@@ -475,7 +473,6 @@ impl Peer {
     // ---- links take turns
 
     /// A link has something to send; `false` if it stands in line already.
-    #[inline(never)]
     pub(crate) fn line_up(&mut self, link: LinkKey) -> bool {
         let is_new = self.line.front().is_none_or(|first| {
             *first != link && {
@@ -564,7 +561,6 @@ impl Peer {
         while let Some((sent, of)) = self.control.front().copied()
             && sent <= self.accepted.control
         {
-            cold_path();
             self.control.pop_front();
             match of {
                 Control::Heartbeat(link) => return Some(link),
@@ -599,11 +595,9 @@ impl Peer {
         let unaccepted = self.unaccepted_control();
         let peer = self.id;
         if !self.is_paused && unaccepted > MAX_CONTROL {
-            cold_path();
             self.is_paused = true;
             out.transmit(Transmit::Pause { peer });
         } else if self.is_paused && unaccepted <= MAX_CONTROL / 2 {
-            cold_path();
             self.is_paused = false;
             out.transmit(Transmit::Resume { peer });
         }

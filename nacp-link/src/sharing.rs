@@ -53,7 +53,6 @@ impl Sharing {
     }
 
     /// Registers a new record of a link. If another link holds its payload, that length is added to `discounts`.
-    #[cold]
     pub(crate) fn share(
         &mut self,
         link: LinkKey,

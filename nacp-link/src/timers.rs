@@ -61,7 +61,6 @@ impl Timers {
         }
     }
 
-    #[cold]
     fn advance(&mut self, alarm: &mut Alarm, at: Instant) {
         self.clear(alarm);
         alarm.at = Some(at);

@@ -14,13 +14,8 @@ pub(crate) struct AddressOrder(Arc<Mutex<VecDeque<SocketAddr>>>);
 impl AddressOrder {
     /// Moves the failed addresses to the end. The others keep the resolver's order.
     pub(crate) fn sort(&self, addrs: &mut [SocketAddr]) {
-        for failed in &*self.lock() {
-            for index in (0..addrs.len()).rev() {
-                if addrs[index] == *failed {
-                    addrs[index..].rotate_left(1);
-                }
-            }
-        }
+        let failed = self.lock();
+        addrs.sort_by_key(|addr| failed.iter().position(|each| each == addr));
     }
 
     /// Records which of the sorted addresses has accepted. Those before it have failed, or were slower.

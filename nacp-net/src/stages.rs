@@ -112,13 +112,9 @@ impl Stages {
     /// Reports the stages implied by the peer's first messages, and drops the callback after the register response.
     #[inline]
     pub fn observe(&mut self, messages: &[Inbound]) {
-        if self.on_stage.is_some() || self.on_response.is_some() {
-            self.observe_handshake(messages);
+        if self.on_stage.is_none() && self.on_response.is_none() {
+            return;
         }
-    }
-
-    #[cold]
-    fn observe_handshake(&mut self, messages: &[Inbound]) {
         for inbound in messages {
             let Decoded::Message(message) = &inbound.decoded else {
                 continue;

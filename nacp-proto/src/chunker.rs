@@ -1,4 +1,3 @@
-use std::hint::cold_path;
 use std::iter::FusedIterator;
 
 use thiserror::Error;
@@ -133,10 +132,7 @@ impl Chunker {
         let body_len = left.min(chunk_size.max_body());
         self.offset = (body_len < left).then_some(offset + body_len);
         let body = match self.offset {
-            Some(_) => {
-                cold_path();
-                self.rest.split_to(body_len as usize)
-            }
+            Some(_) => self.rest.split_to(body_len as usize),
             None => std::mem::take(&mut self.rest),
         };
         let header = FrameHeader {

@@ -290,7 +290,6 @@ pub(crate) fn decode(bytes: &Bytes, previous: Option<&Decoded>) -> Result<Decode
     }))
 }
 
-#[cold]
 const fn invalid(field: &'static str) -> DecodeError {
     DecodeError::Compact { field }
 }
@@ -325,7 +324,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    #[inline(always)]
+    #[inline]
     fn app(&mut self, likely: Option<&AppId>) -> Option<AppId> {
         let name = self.prefixed()?;
         match likely {
@@ -344,7 +343,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    #[inline(always)]
+    #[inline]
     fn payload(self, message: &Bytes) -> Result<Payload, DecodeError> {
         let mut scanner = Scanner::new(self.0);
         // The same depth as inside a map envelope, so that the message can be re-encoded.

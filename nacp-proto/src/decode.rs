@@ -38,7 +38,6 @@ impl Message {
         }
     }
 
-    #[inline(never)]
     fn decode_map(bytes: &Bytes) -> Result<Decoded, DecodeError> {
         let mut keys = Keys::default();
         keys.read(bytes)?;

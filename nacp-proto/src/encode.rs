@@ -1,5 +1,3 @@
-use std::collections::BinaryHeap;
-
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::encoded::JOINED_PAYLOAD;
@@ -342,8 +340,8 @@ fn write_request_meta(
 
 /// In one order, so that the same message has the same bytes.
 fn write_headers(out: &mut BytesMut, headers: &Headers) {
-    // A heap, since `sort` adds kilobytes of code for each type.
-    let headers = BinaryHeap::from_iter(headers.iter()).into_sorted_vec();
+    let mut headers: Vec<_> = headers.iter().collect();
+    headers.sort_unstable();
     out.put_slice(b"\x67headers");
     write::head(out, write::MAP, headers.len() as u64);
     for (name, value) in headers {

@@ -1,4 +1,3 @@
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -122,7 +121,6 @@ impl FrameDecoder {
     pub fn rest(&mut self) {
         self.count_unfinished();
         if self.buf.is_empty() && self.read.is_empty() && self.buf_charge.bytes() > 0 {
-            cold_path();
             self.renew(0);
         }
     }
@@ -159,7 +157,6 @@ impl FrameDecoder {
         (header.is_whole() && len <= rest.len() && self.reassembler.admits(len)).then_some(len)
     }
 
-    #[inline(never)]
     fn reassemble(&mut self, now: Instant) -> Result<Option<Bytes>, FrameError> {
         let message = self.next_message(now);
         if self.read.is_empty() {
@@ -178,7 +175,6 @@ impl FrameDecoder {
     fn count_unfinished(&mut self) {
         let held = self.reassembler.held_bytes() as u64;
         if held != self.unfinished.bytes() {
-            cold_path();
             self.unfinished.resize(held);
             if self.account().free() < held {
                 self.reassembler.drop_spare();

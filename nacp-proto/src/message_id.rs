@@ -2,7 +2,6 @@
 
 mod uuid_text;
 
-use std::hash::{Hash, Hasher};
 use std::{cmp::Ordering, fmt, str::FromStr};
 
 use crate::Text;
@@ -28,14 +27,14 @@ use crate::escape::write_escaped;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct MessageId(Repr);
 
-#[derive(Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 enum Repr {
     Uuid(Aligned),
     Text(Text),
 }
 
 /// Aligned, so that an id is copied in whole words.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 #[repr(align(8))]
 struct Aligned([u8; 16]);
 
@@ -170,44 +169,6 @@ impl MessageId {
         match &self.0 {
             Repr::Uuid(_) => Text::new(self.as_str_in(&mut [0; Self::UUID_STR_LEN])),
             Repr::Text(text) => text.clone(),
-        }
-    }
-}
-
-// Texts are rare. Handling them out of line leaves a few instructions to inline for a UUID.
-impl Clone for Repr {
-    #[inline]
-    fn clone(&self) -> Self {
-        match self {
-            Self::Uuid(uuid) => Self::Uuid(uuid.clone()),
-            Self::Text(text) => rarely(|| Self::Text(text.clone())),
-        }
-    }
-}
-
-impl PartialEq for Repr {
-    #[inline]
-    fn eq(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Uuid(a), Self::Uuid(b)) => a == b,
-            (Self::Text(a), Self::Text(b)) => rarely(move || a == b),
-            (Self::Uuid(_), Self::Text(_)) | (Self::Text(_), Self::Uuid(_)) => false,
-        }
-    }
-}
-
-#[cold]
-#[inline(never)]
-fn rarely<T>(work: impl FnOnce() -> T) -> T {
-    work()
-}
-
-impl Hash for Repr {
-    #[inline]
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match self {
-            Self::Uuid(Aligned(bytes)) => state.write_u128(u128::from_ne_bytes(*bytes)),
-            Self::Text(text) => text.hash(state),
         }
     }
 }

@@ -9,7 +9,6 @@ mod wide_integer;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::hint::cold_path;
 use std::sync::Once;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -181,7 +180,6 @@ impl Payload {
     }
 
     /// Encodes a value whose binary form failed with `error`, if its map keys were the reason.
-    #[cold]
     fn with_readable_keys<T: Serialize + ?Sized>(
         value: &T,
         error: PayloadError,
@@ -206,7 +204,6 @@ impl Payload {
         written: Result<(), ciborium::ser::Error<std::io::Error>>,
     ) -> Result<Self, PayloadError> {
         if let Err(error) = written {
-            cold_path();
             let message = error.to_string().into();
             return Err(PayloadError::Refused { message });
         }
@@ -215,13 +212,11 @@ impl Payload {
             warn_of_numbers();
         }
         for at in form.wide_integers {
-            cold_path();
             wide_integer::write_as_float(cbor.filled(), at);
         }
         if form.is_definite {
             Ok(Self::from_scanned(cbor.freeze()))
         } else {
-            cold_path();
             Ok(Self::from_scanned(
                 rewrite::rewrite(cbor.filled())?.freeze(),
             ))
@@ -352,7 +347,6 @@ impl Payload {
     /// # Errors
     ///
     /// [`PayloadReadError`] for invalid UTF-8 or an unassigned simple value.
-    #[inline(never)]
     pub fn to_value<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         // Values keep a key's every appearance, so the earlier ones go before.
         read::read(&rewrite::rewrite(self.as_cbor())?, Method::ToValue)

@@ -1,5 +1,4 @@
 use std::collections::HashMap;
-use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use bytes::buf::Limit;
@@ -120,12 +119,10 @@ impl Reassembler {
         if self.is_idle() {
             return spare;
         }
-        cold_path();
         self.overdue().into_iter().chain(spare).min()
     }
 
     /// When the oldest unfinished message has been without progress for too long.
-    #[inline(never)]
     fn overdue(&self) -> Option<Instant> {
         let oldest = self.unfinished().map(|message| message.progress_at).min()?;
         oldest.checked_add(self.limits.timeout)
@@ -144,7 +141,6 @@ impl Reassembler {
         if self.is_idle() {
             return Ok(());
         }
-        cold_path();
         match self.overdue() {
             Some(due) if due <= now => self.fail(FrameError::ReassemblyTimeout),
             _ => Ok(()),
@@ -189,7 +185,6 @@ impl Reassembler {
     pub fn take_progress(&mut self) -> u64 {
         let fresh = std::mem::take(&mut self.fresh);
         if fresh > 0 {
-            cold_path();
             self.unfinished_mut().for_each(|message| message.fresh = 0);
         }
         fresh

@@ -5,7 +5,6 @@
 mod head;
 
 use std::borrow::Cow;
-use std::hint::cold_path;
 
 pub(crate) use head::{Head, Major, half_to_double};
 
@@ -305,7 +304,6 @@ impl<'a> Scanner<'a> {
         if !head.is_indefinite() {
             return self.take(head.argument).map(Cow::Borrowed);
         }
-        cold_path();
         let mut joined = Vec::new();
         while let Some(chunk) = self.next_chunk(head.major)? {
             joined.extend_from_slice(chunk);

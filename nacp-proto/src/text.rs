@@ -1,7 +1,5 @@
 use std::borrow::Borrow;
 use std::fmt;
-use std::hash::{Hash, Hasher};
-use std::hint::cold_path;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -11,7 +9,7 @@ use smol_str::SmolStr;
 /// `str`.
 ///
 /// Up to 23 bytes are stored inline; longer strings are reference-counted.
-#[derive(Default, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Default, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Text(pub(crate) SmolStr);
 
@@ -38,33 +36,6 @@ impl Text {
 
     pub(crate) fn is_heap_allocated(&self) -> bool {
         self.0.is_heap_allocated()
-    }
-}
-
-// The hint keeps the copy of a short text in line. Ids and names are cloned for each message.
-impl Clone for Text {
-    #[inline]
-    fn clone(&self) -> Self {
-        if self.is_heap_allocated() {
-            cold_path();
-        }
-        Self(self.0.clone())
-    }
-}
-
-// Out of line, since a call compares texts in many places and each copy has several branches.
-impl PartialEq for Text {
-    #[inline(never)]
-    fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0
-    }
-}
-
-// Not derived, because Clippy rejects that beside a manual `PartialEq`.
-impl Hash for Text {
-    #[inline]
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.hash(state);
     }
 }
 

@@ -96,7 +96,7 @@ impl<R: Record> Outbox<R> {
     /// # Errors
     ///
     /// Returns the record if the backlog is full, unless it is [exempt](Rank::Exempt).
-    #[inline(always)]
+    #[inline]
     pub fn push(&mut self, record: R) -> Result<Place, Refused<R>> {
         let (rank, bytes) = (record.rank(), record.bytes());
         let fits = match rank {
@@ -162,7 +162,7 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Moves the next record from the backlog into flight.
-    #[inline(always)]
+    #[inline]
     pub fn submit(&mut self) -> Option<Place> {
         match self.row.next_if_usual() {
             Some(at) => self.submit_at(at, Rank::Usual),
@@ -178,7 +178,6 @@ impl<R: Record> Outbox<R> {
     /// Deadlines must not decrease from one call to the next, and `None` counts as the latest. [`due`](Self::due) and
     /// [`next_deadline`](Self::next_deadline) look only at the oldest ack-pending record, so an earlier deadline goes
     /// unnoticed until the records before it are removed.
-    #[inline(never)]
     pub fn accept(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
         if self.accept_next(place, Rank::Usual, deadline)
             || self.accept_next(place, Rank::Exempt, deadline)
@@ -230,7 +229,6 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Removes an acknowledged or cancelled record from any part.
-    #[inline(never)]
     pub fn remove(&mut self, place: Place) -> Option<R> {
         let oldest = self.row.first_of(Rank::Usual, Part::AckPending);
         if let Some(slot) = self.row.slot(oldest)
@@ -374,19 +372,18 @@ impl<R: Record> Outbox<R> {
         total.count < MOST && total.bytes.checked_add(bytes).is_some()
     }
 
-    #[inline(always)]
+    #[inline]
     fn insert(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
         self.books.push(rank, bytes);
         self.row.push(record, rank, bytes)
     }
 
-    #[inline(never)]
     fn take(&mut self, at: u32) -> Option<R> {
         let slot = self.row.slot(at)?;
         self.take_as(at, slot.rank, self.part_of(slot))
     }
 
-    #[inline(always)]
+    #[inline]
     fn take_as(&mut self, at: u32, rank: Rank, part: Part) -> Option<R> {
         self.books.remove(rank, part, self.row.slot(at)?.bytes);
         if self.is_empty() && self.row.is_large() {
@@ -402,13 +399,12 @@ impl<R: Record> Outbox<R> {
             .or_else(|| self.take(self.row.first_of(Rank::Usual, Part::Backlog)))
     }
 
-    #[inline(never)]
     fn submit_oldest(&mut self) -> Option<Place> {
         let at = self.row.next();
         self.submit_at(at, self.row.slot(at)?.rank)
     }
 
-    #[inline(always)]
+    #[inline]
     fn submit_at(&mut self, at: u32, rank: Rank) -> Option<Place> {
         let slot = self.row.pass(at, rank, Part::Backlog)?;
         let (order, bytes, before) = (slot.order, slot.bytes, self.gone_out);
@@ -422,7 +418,7 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Accepts a record if it has this rank and directly follows the last accepted one. Returns whether it did.
-    #[inline(always)]
+    #[inline]
     fn accept_next(&mut self, place: Place, rank: Rank, deadline: Option<Instant>) -> bool {
         let (at, order) = (self.row.first_of(rank, Part::InFlight), self.accepted);
         let is_next = order < self.submitted
@@ -435,7 +431,6 @@ impl<R: Record> Outbox<R> {
         is_next
     }
 
-    #[inline(never)]
     fn accept_up_to(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
         // Also the place of a record that was taken out tells how far the transport is.
         let order = place.order_before(self.row.end());

@@ -121,7 +121,6 @@ impl<K: Hash + Eq> Received<K> {
         std::mem::replace(newest, Bucket { number, filter }).number
     }
 
-    #[cold]
     fn grow(&mut self) {
         let empty = Bucket {
             number: self.next,

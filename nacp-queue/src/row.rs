@@ -88,7 +88,7 @@ impl<R> Row<R> {
     }
 
     /// There must be less than [`MOST`] records.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn push(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
         if self.free == NONE {
             self.grow();
@@ -113,7 +113,6 @@ impl<R> Row<R> {
         Place::new(at, order)
     }
 
-    #[cold]
     fn grow(&mut self) {
         if self.slots.is_empty() {
             self.slots.reserve(self.expected as usize);
@@ -123,7 +122,7 @@ impl<R> Row<R> {
     }
 
     /// Removes a record, which must have this rank and part.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn take(&mut self, at: u32, rank: Rank, part: Part) -> Option<R> {
         let slots = self.slots.as_mut_slice();
         let slot = slots.get_mut(at as usize)?;
@@ -155,7 +154,6 @@ impl<R> Row<R> {
     }
 
     /// Removes the only record, and frees the memory.
-    #[cold]
     pub(crate) fn take_last(&mut self, at: u32) -> Option<R> {
         let record = self.slot_mut(at)?.record.take();
         *self = Self {
@@ -256,7 +254,7 @@ impl<R> Slot<R> {
 
 impl List {
     /// Appends a record, and returns the one before it.
-    #[inline(always)]
+    #[inline]
     fn push(&mut self, at: u32) -> u32 {
         for first in self.first.iter_mut().rev() {
             if *first != NONE {

@@ -43,7 +43,6 @@ pub fn wall_clock() -> Duration {
     clippy::disallowed_methods,
     reason = "compares the real clock with tokio's"
 )]
-#[inline(never)]
 pub(crate) fn wall_clock_at(instant: Instant) -> Duration {
     let (real, unix) = (Instant::now(), wall_clock());
     let unix = unix.saturating_add(instant.saturating_duration_since(real));

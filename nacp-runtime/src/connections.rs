@@ -4,7 +4,6 @@ pub(crate) mod peer;
 pub(crate) mod refusals;
 
 use std::collections::VecDeque;
-use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -61,7 +60,6 @@ impl Connections {
                 continue;
             };
             if let Err(index) = known.queue(lane, encoded) {
-                cold_path();
                 node.handle_send_failed(now, peer, index);
             }
             // Nearly everything in one batch goes to one peer, and a repeated flush is harmless.
@@ -71,7 +69,6 @@ impl Connections {
         }
     }
 
-    #[cold]
     fn control(&mut self, node: &Node, transmit: Transmit, writes: &mut Writes) -> Option<()> {
         let io = |peer| Some(&self.peers.get(peer)?.io);
         match transmit {

@@ -89,11 +89,6 @@ impl Dialler {
         if self.attempts.is_empty() {
             return None;
         }
-        self.remove_attempt(token)
-    }
-
-    #[cold]
-    fn remove_attempt(&mut self, token: Token) -> Option<Arc<Attempt>> {
         self.attempts.remove(&token)
     }
 

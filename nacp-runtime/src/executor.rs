@@ -14,7 +14,6 @@ pub(crate) mod ticker;
 pub(crate) mod watchdog;
 
 use std::future::poll_fn;
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -64,7 +63,6 @@ pub(crate) trait DynHandler<H>: Send + Sync {
 }
 
 /// Continues handlers in one task, and then gives a task to each one that is left.
-#[inline(never)]
 fn spawn_shared<H: Host>(host: &Arc<H>, members: Vec<Running>) {
     let (owner, responder) = (Arc::clone(host), Arc::clone(host));
     let respond = move |answers: Answers| {
@@ -97,7 +95,6 @@ async fn run_to_end<H: Host>(host: Arc<H>, run: Arc<Run>, mut future: BoxFuture<
         if let Some(gathers) = poll_fn(poll).await {
             break gathers;
         }
-        cold_path();
         Box::pin(host.scheduler().yield_to_io()).await;
     };
     if gathers {

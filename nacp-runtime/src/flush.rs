@@ -1,6 +1,5 @@
 //! What the endpoint has yet to send, and when the timer task wakes.
 
-use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::AppId;
@@ -84,7 +83,6 @@ impl Flusher {
         self.unsent = 0;
         let is_sooner = next.is_some_and(|next| self.armed.is_none_or(|armed| next < armed));
         if is_sooner {
-            cold_path();
             self.arm(next);
         }
         is_sooner

@@ -1,6 +1,5 @@
 //! App ids generated from a name prefix.
 
-use std::collections::BinaryHeap;
 use std::env;
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -36,13 +35,12 @@ impl ReservedId {
             own
         });
         fs::create_dir_all(&folder)?;
-        // A heap, since `sort` adds kilobytes of code for each type.
-        let mut known = BinaryHeap::new();
+        let mut known = Vec::new();
         for entry in fs::read_dir(&folder)? {
             known.extend(entry?.file_name().into_string());
         }
+        known.sort_unstable();
         let known = known
-            .into_sorted_vec()
             .into_iter()
             // File managers leave these in the folders that they show.
             .filter(|name| !name.starts_with('.') && name != "desktop.ini");

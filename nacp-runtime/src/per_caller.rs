@@ -1,6 +1,5 @@
 //! Values that exist for each caller while they are in use.
 
-use std::hint::cold_path;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -23,7 +22,6 @@ impl<T: Default> PerCaller<T> {
         if let Some(value) = self.values.get(caller) {
             return Arc::clone(value);
         }
-        cold_path();
         if self.values.len() >= MIN_KEPT.max(2 * self.in_use) {
             self.values.retain(|_, value| Arc::strong_count(value) > 1);
             self.in_use = self.values.len();

@@ -22,7 +22,6 @@ const MESSAGE_REPORTS: [MessageReport; 13] = [
 ];
 
 /// Returns the set of reports that have a listener.
-#[cold]
 pub(crate) fn interest<T: 'static>(bus: &EventBus<T>) -> Interest {
     let mut interest = Interest::NONE;
     let mut want = |name: &str, kind: Interest| {

@@ -170,7 +170,6 @@ impl Run {
         (Arc::new(run), start.argument)
     }
 
-    #[cold]
     pub(crate) fn attach(&self, value: &PolicyValue) {
         self.input.lock().middleware().policy_value = Some(value.clone());
     }

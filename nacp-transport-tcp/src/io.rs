@@ -1,4 +1,3 @@
-use std::hint::cold_path;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -108,10 +107,7 @@ impl Sink {
     ) -> Poll<io::Result<usize>> {
         match (self, cx) {
             (Self::Tcp(stream, _), None) => match try_write(stream, bufs) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    cold_path();
-                    Poll::Pending
-                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
                 result => Poll::Ready(result),
             },
             (Self::Tcp(stream, gauge), Some(cx)) => {
@@ -180,8 +176,6 @@ fn try_write(stream: &OwnedWriteHalf, bufs: &[IoSlice<'_>]) -> io::Result<usize>
     }
 }
 
-// Out of line, so that the path of plain TCP stays small.
-#[inline(never)]
 fn with_context<R>(cx: Option<&mut Context<'_>>, poll: impl FnOnce(&mut Context<'_>) -> R) -> R {
     match cx {
         Some(cx) => poll(cx),

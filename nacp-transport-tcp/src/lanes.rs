@@ -145,7 +145,6 @@ impl Lanes {
         }
     }
 
-    #[inline(never)]
     fn recycle_control(&mut self) {
         let messages = self.control_ends.len();
         self.control_ends.clear();
@@ -157,7 +156,6 @@ impl Lanes {
         self.charge.resize(self.control.capacity() as u64);
     }
 
-    #[inline(never)]
     fn push_control(&mut self, chunker: Chunker) {
         for frame in chunker.frames(self.chunk_size) {
             self.control.extend_from_slice(&frame.header.to_bytes());

@@ -1,6 +1,5 @@
 use std::fmt;
 use std::future::poll_fn;
-use std::hint::cold_path;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -112,11 +111,9 @@ impl Receiver {
         self.come_back();
         let received = poll_fn(|cx| self.poll_recv(cx)).await?;
         if !received {
-            cold_path();
             tokio::task::coop::consume_budget().await;
         }
         if self.decoder.unfinished_messages() > 0 {
-            cold_path();
             self.away_since = Some(Instant::now());
         }
         Ok(received.then_some(&mut self.batch))
@@ -149,7 +146,6 @@ impl Receiver {
         self.batch.messages.clear();
         self.batch.progress = 0;
         if let Some(since) = self.away_since.take() {
-            cold_path();
             self.decoder.postpone(since.elapsed());
         }
     }
@@ -184,7 +180,7 @@ impl Receiver {
     }
 
     /// Lets go of what is empty: most connections are idle most of the time.
-    #[inline(never)]
+    #[inline]
     fn rest(&mut self) {
         if self.activity.busy_until().is_some() && self.decoder.poll_timeout().is_none() {
             return;
@@ -204,12 +200,11 @@ impl Receiver {
     }
 
     /// Reads once, and decodes what came.
-    #[inline(never)]
+    #[inline]
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let mut reader = self.shared.reader();
         let stopped = reader.stopped;
         let Some(source) = reader.source.as_mut().filter(|_| !stopped) else {
-            cold_path();
             drop(reader);
             self.end = Some(End::Clean);
             return Poll::Ready(());
@@ -225,14 +220,12 @@ impl Receiver {
             return Poll::Pending;
         };
         if self.quickack {
-            cold_path();
             source.acknowledge();
         }
         reader.ended = matches!(result, Ok(0) | Err(_));
         drop(reader);
         match result {
             Ok(0) => {
-                cold_path();
                 self.end = Some(
                     self.decoder
                         .handle_end()
@@ -240,10 +233,7 @@ impl Receiver {
                 )
             }
             Ok(_) => self.decode(),
-            Err(error) => {
-                cold_path();
-                self.end = Some(End::Fault(Fault::of_stream(error)))
-            }
+            Err(error) => self.end = Some(End::Fault(Fault::of_stream(error))),
         }
         Poll::Ready(())
     }
@@ -261,10 +251,7 @@ impl Receiver {
             match self.decoder.poll_message(now) {
                 Ok(Some(bytes)) => self.take_in(bytes),
                 Ok(None) => break,
-                Err(fault) => {
-                    cold_path();
-                    self.end = Some(fault.into())
-                }
+                Err(fault) => self.end = Some(fault.into()),
             }
             self.has_more = self.batch.messages.len() == MAX_BATCH;
         }
@@ -304,20 +291,16 @@ impl Receiver {
     #[inline]
     fn check_timeout(&mut self, now: std::time::Instant) {
         if let Err(fault) = self.decoder.handle_timeout(now) {
-            cold_path();
             self.end = Some(fault.into());
         }
     }
 
-    #[inline(never)]
+    #[inline]
     fn take_in(&mut self, bytes: Bytes) {
         let previous = self.batch.messages.last().map(|last| &last.decoded);
         match Message::decode_after(&bytes, previous.or(self.hint.as_deref())) {
             Ok(decoded) => self.batch.messages.push(Inbound { bytes, decoded }),
-            Err(error) => {
-                cold_path();
-                self.end = Some(End::Fault(Fault::Decode(error)))
-            }
+            Err(error) => self.end = Some(End::Fault(Fault::Decode(error))),
         }
     }
 
@@ -332,12 +315,6 @@ impl Receiver {
             self.timer = None;
             return Poll::Pending;
         };
-        self.poll_until(due, cx)
-    }
-
-    // Out of line, so that the path of a call stays small.
-    #[inline(never)]
-    fn poll_until(&mut self, due: Instant, cx: &mut Context<'_>) -> Poll<()> {
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(due)));
         loop {
             if timer.deadline() > due {
@@ -358,7 +335,6 @@ impl Receiver {
     }
 
     /// Lets go of everything, and says how it ended.
-    #[cold]
     fn stop(&mut self, end: End) -> Result<bool, Fault> {
         self.shared.stop_reading();
         self.decoder = FrameDecoder::new(ReassemblyLimits::default());
@@ -390,7 +366,6 @@ fn poll_fill(
 }
 
 /// Returns a small compact request or response without its payload, which would keep a read buffer alive.
-#[inline(never)]
 fn hint_of(inbound: &Inbound) -> Option<Box<Decoded>> {
     if inbound.bytes.len() > MAX_HINT || !Compact::matches(&inbound.bytes) {
         return None;

@@ -15,7 +15,6 @@ impl<T> Reuse for Vec<T> {
     #[inline]
     fn relax(&mut self, needed: usize) {
         if is_loose(self.capacity(), needed) {
-            std::hint::cold_path();
             self.shrink_to(self.capacity() / 2);
         }
     }
@@ -25,7 +24,6 @@ impl<T> Reuse for VecDeque<T> {
     #[inline]
     fn relax(&mut self, needed: usize) {
         if is_loose(self.capacity(), needed) {
-            std::hint::cold_path();
             self.shrink_to(self.capacity() / 2);
         }
     }

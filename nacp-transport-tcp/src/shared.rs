@@ -117,7 +117,6 @@ impl Shared {
         true
     }
 
-    #[cold]
     fn leave_to_task(mut writer: MutexGuard<'_, Writer>, error: Option<io::Error>) {
         writer.in_task = true;
         if let Some(error) = error {

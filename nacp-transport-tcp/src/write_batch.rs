@@ -56,7 +56,6 @@ impl WriteBatch {
         self.written
     }
 
-    #[inline(never)]
     pub(crate) fn push_control(&mut self, frames: &[u8], ends: &[usize]) {
         self.messages += ends.len();
         self.ends.extend(
@@ -74,19 +73,14 @@ impl WriteBatch {
             if piece.len() < Self::JOINED {
                 self.join(piece);
             } else {
-                self.keep_apart(piece);
+                self.filled += piece.len() as u64;
+                self.apart.push_back((self.joined.len(), piece.clone()));
             }
         }
         if is_last {
             self.messages += 1;
             self.ends.push_back((self.filled, Lane::Bulk));
         }
-    }
-
-    #[cold]
-    fn keep_apart(&mut self, body: &Bytes) {
-        self.filled += body.len() as u64;
-        self.apart.push_back((self.joined.len(), body.clone()));
     }
 
     fn join(&mut self, bytes: &[u8]) {
@@ -125,21 +119,7 @@ impl WriteBatch {
     pub(crate) fn advance(&mut self, count: usize, accepted: &mut Accepted) {
         self.written += count as u64;
         self.joined_at += count;
-        if !self.apart.is_empty() {
-            self.advance_apart();
-        }
-        while let Some(&(_, lane)) = self.ends.front().filter(|(end, _)| *end <= self.written) {
-            accepted.count(lane);
-            self.ends.pop_front();
-        }
-        if self.is_empty() {
-            self.recycle();
-        }
-    }
-
-    /// What reaches beyond a body's offset was taken from that body first.
-    #[inline(never)]
-    fn advance_apart(&mut self) {
+        // What reaches beyond a body's offset was taken from that body first.
         while let Some((offset, body)) = self.apart.front_mut() {
             let taken = self.joined_at.saturating_sub(*offset).min(body.len());
             self.joined_at -= taken;
@@ -148,6 +128,13 @@ impl WriteBatch {
                 break;
             }
             self.apart.pop_front();
+        }
+        while let Some(&(_, lane)) = self.ends.front().filter(|(end, _)| *end <= self.written) {
+            accepted.count(lane);
+            self.ends.pop_front();
+        }
+        if self.is_empty() {
+            self.recycle();
         }
     }
 

@@ -107,7 +107,7 @@ impl Writer {
         self.sink.take()
     }
 
-    #[inline(never)]
+    #[inline]
     fn poll_write(&mut self, cx: Option<&mut Context<'_>>) -> io::Result<Poll<usize>> {
         // Most batches are one part, and clearing room for many takes longer than laying it out.
         if let Some(joined) = self.batch.as_slice() {
@@ -119,7 +119,6 @@ impl Writer {
         }
     }
 
-    #[inline(never)]
     fn poll_write_in<const N: usize>(
         &mut self,
         cx: Option<&mut Context<'_>>,
@@ -158,7 +157,7 @@ impl Writer {
     }
 
     /// Makes the next batch: the control lane, then frames of the other until it is full.
-    #[inline(never)]
+    #[inline]
     fn fill(&mut self, outbox: &Outbox) {
         {
             let mut lanes = outbox.lanes();

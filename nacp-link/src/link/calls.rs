@@ -9,7 +9,6 @@ mod unstarted;
 pub(super) use abandoned::{ABANDON, read_notice};
 pub(super) use items::Items;
 
-use std::hint::cold_path;
 use std::time::Instant;
 
 use hashbrown::HashMap;
@@ -115,10 +114,7 @@ impl Calls {
         match call.kind {
             CallKind::Job(items) => missed = items.finish(response.seq),
             CallKind::Subscribe => self.streams.handle_response(cx, &response, out),
-            CallKind::Unsubscribe(of) => {
-                cold_path();
-                self.streams.closed(&of)
-            }
+            CallKind::Unsubscribe(of) => self.streams.closed(&of),
             CallKind::Ability
             | CallKind::Unregister
             | CallKind::Abandon

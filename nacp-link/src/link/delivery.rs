@@ -1,8 +1,6 @@
 //! The life of an outgoing message: queued, submitted, accepted, and then acknowledged or failed (specification, sections 5
 //! and 6).
 
-use std::hint::cold_path;
-
 use nacp_proto::{Body, MessageId, MessageType, Payload};
 use nacp_queue::{Place, Rank};
 
@@ -49,10 +47,7 @@ impl Link {
         self.flush_events(out);
         match outbound::evicting_rank(&self.cx, rank) {
             None => self.outbound.push(&self.cx, body, rank, token, out),
-            Some(rank) => {
-                cold_path();
-                self.enqueue_evicting(body.into_body(), rank, token, out)
-            }
+            Some(rank) => self.enqueue_evicting(body.into_body(), rank, token, out),
         }
     }
 
@@ -88,7 +83,7 @@ impl Link {
     #[inline]
     pub(crate) fn accepted(&mut self, place: Place, connection: u32, out: &mut Out) {
         match self.outbound.accept(&self.cx, place, connection, out) {
-            Acceptance::Stale => cold_path(),
+            Acceptance::Stale => {}
             // Only the deadline is new, which needs no full update.
             Acceptance::AckPending(deadline) if out.has_fast_path() && !self.waits_for_room() => {
                 out.timers.set(&mut self.alarm, deadline);
@@ -109,25 +104,10 @@ impl Link {
         self.outbound.has_waiting_sender() || self.inbound.next_progress().is_some()
     }
 
-    /// Handles the ids of one ACK. Returns `false` if nothing waited for one of them.
-    #[inline(never)]
-    pub(crate) fn handle_acks(
-        &mut self,
-        first: &MessageId,
-        more: &[MessageId],
-        out: &mut Out,
-    ) -> bool {
-        let mut is_known = true;
-        for id in std::iter::once(first).chain(more) {
-            is_known &= self.handle_ack(id, out);
-        }
-        is_known
-    }
-
+    /// Returns `false` if nothing waited for the ACK.
     #[inline]
-    fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
+    pub(crate) fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if out::is_aside(id) {
-            cold_path();
             if *id == EXPIRY && self.own_peer().is_some() {
                 self.excuse_disconnect();
             }
@@ -159,7 +139,6 @@ impl Link {
         }
     }
 
-    #[cold]
     fn discard(&mut self, place: Place, why: Undeliverable, out: &mut Out) {
         let Some(record) = self.outbound.remove_at(place) else {
             return;
@@ -177,7 +156,6 @@ impl Link {
 
     // ---- eviction
 
-    #[inline(never)]
     fn enqueue_evicting(
         &mut self,
         body: Body,

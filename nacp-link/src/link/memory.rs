@@ -1,7 +1,5 @@
 //! What a link is charged for, and its share of the node's memory (specification, section 6.2).
 
-use std::hint::cold_path;
-
 use nacp_proto::{Account, Charge, Decl, RequestOptions, headers_len};
 
 use crate::Source;
@@ -103,7 +101,6 @@ impl Memory {
         if free > 2 * reserve + reserve / 2 {
             return true;
         }
-        cold_path();
         // The apps of one source divide what one link may hold in the same way.
         let ((total, own), others) = (cost(), self.queued_for_neighbours());
         let of_source = (reserve + reserve / 2).saturating_sub(others + others.min(own));

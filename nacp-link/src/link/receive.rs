@@ -1,7 +1,5 @@
 //! Routes the app's messages, once they have passed the source check (specification, section 8).
 
-use std::hint::cold_path;
-
 use nacp_proto::{
     Body, Malformed, Message, MessageId, MessageType, Payload, RequestKind, Response, Signal, Text,
 };
@@ -54,7 +52,6 @@ impl Link {
         false
     }
 
-    #[inline(never)]
     fn handle_other(&mut self, peer: PeerId, message: &Message, out: &mut Out) {
         let (cx, id) = (&self.cx, &message.id);
         match &message.body {
@@ -116,7 +113,6 @@ impl Link {
                 None => out.tell(Event::Request(requested)),
             },
             Err(rejection) => {
-                cold_path();
                 if let Some(response) = rejection.respond(&requested, out) {
                     self.reply_to(&requested, response, out);
                 }
@@ -124,7 +120,6 @@ impl Link {
         }
     }
 
-    #[cold]
     fn handle_abandon(&mut self, notice: Requested, out: &mut Out) {
         let Some(ids) = calls::read_notice(&notice.payload) else {
             return self.refuse(notice.id, Some(notice.kind), Reason::Malformed, out);
@@ -136,7 +131,6 @@ impl Link {
     }
 
     /// Handles a partial result or status of a job that we requested.
-    #[inline(never)]
     fn handle_told(&mut self, what: Tell, requested: Requested, out: &mut Out) {
         let job = requested.options.and_then(|options| options.parent_id);
         if let Some(token) = job.and_then(|job| self.calls.job_token(&job)) {
@@ -180,7 +174,6 @@ impl Link {
         }
         self.outbound.acknowledge(&self.cx, parent, out);
         let Some(call) = self.calls.remove(parent) else {
-            cold_path();
             if !self.handle_unawaited(&response, out) {
                 let (body, reason) = (Body::Response(response), Reason::HasNoConsumer);
                 let message = Message { body, ..message };
@@ -203,7 +196,6 @@ impl Link {
         false
     }
 
-    #[cold]
     fn handle_sentinel_response(&mut self, is_ok: bool, out: &mut Out) {
         if self.cx.session.is_checking() {
             self.sentinel_checked(is_ok, out);
@@ -217,7 +209,6 @@ impl Link {
     }
 
     /// Handles a response that no call waits for. Returns `false` if it has no use.
-    #[cold]
     fn handle_unawaited(&mut self, response: &Response, out: &mut Out) -> bool {
         let parent = &response.parent_id;
         self.liveness.probe_answered(parent)
@@ -226,7 +217,6 @@ impl Link {
     }
 
     /// Reports a message of a known type with invalid fields, and refuses it if its sender awaits a response.
-    #[cold]
     pub(crate) fn handle_malformed(&mut self, peer: PeerId, malformed: Malformed, out: &mut Out) {
         use MessageType::{Request, Subscribe, Unsubscribe};
         let (report, reason) = if malformed.bad_target_sub_name {

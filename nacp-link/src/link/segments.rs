@@ -86,7 +86,6 @@ impl Link {
     }
 
     /// Queues a message without evicting another, whatever the overflow policy is.
-    #[inline(never)]
     pub(super) fn enqueue_sparing(
         &mut self,
         body: impl Outgoing,

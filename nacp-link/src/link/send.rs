@@ -44,33 +44,13 @@ impl Link {
             is_movable: true,
         };
         if opens_streams(request.kind, &request.target) && self.exempts_opening() {
-            self.request_exempt(request, call, out)
-        } else if self.cx.session.is_foreign() {
-            self.request_without_options(request, call, out)
-        } else {
-            self.call(request, Rank::Usual, call, out)
+            let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
+            self.calls.insert(id.clone(), call);
+            return Ok(id);
         }
-    }
-
-    #[cold]
-    fn request_exempt(
-        &mut self,
-        request: &Request,
-        call: Call,
-        out: &mut Out,
-    ) -> Result<MessageId, Refused> {
-        let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
-        self.calls.insert(id.clone(), call);
-        Ok(id)
-    }
-
-    #[cold]
-    fn request_without_options(
-        &mut self,
-        request: &Request,
-        call: Call,
-        out: &mut Out,
-    ) -> Result<MessageId, Refused> {
+        if !self.cx.session.is_foreign() {
+            return self.call(request, Rank::Usual, call, out);
+        }
         let mut body = request.to_body();
         if let Body::Request { options, .. } = &mut body {
             *options = None;
@@ -233,7 +213,6 @@ impl Link {
     }
 
     /// Sends the next notice. No other may be unanswered, so that notices take one place in the outbox at most.
-    #[cold]
     pub(super) fn send_abandoned(&mut self, out: &mut Out) {
         let Some((payload, rest)) = self.calls.take_notice() else {
             return;

@@ -1,6 +1,5 @@
 //! What our handlers and our bus send to the app: responses, progress and events (specification, sections 8 and 15).
 
-use std::hint::cold_path;
 use std::time::Instant;
 
 use nacp_proto::{Body, MessageId, Outcome, Payload, RequestKind, RequestOptions, Response, Text};
@@ -28,7 +27,6 @@ impl Link {
         out: &mut Out,
     ) {
         let Some(running) = self.inbound.finish(request) else {
-            cold_path();
             return out.undelivered(token, Undelivered::Discarded);
         };
         if let Some(progress) = running.progress() {
@@ -53,7 +51,6 @@ impl Link {
             false => self.enqueue(body, Rank::Exempt, token, out),
         };
         if let Err(Refused::Undelivered(reason)) = sent {
-            cold_path();
             out.undelivered(token, reason);
             let text = "the answer is larger than the asking side takes";
             self.replace_response(response(Outcome::Ok, Payload::empty()), text, out);
@@ -61,7 +58,6 @@ impl Link {
     }
 
     /// Sends `processor-rejected` instead of an undeliverable response.
-    #[cold]
     pub(super) fn replace_response(&mut self, mut response: Response, text: &str, out: &mut Out) {
         (response.outcome, response.payload) = Answer::lost(text).into_parts();
         self.reply(response, out);
@@ -73,7 +69,6 @@ impl Link {
     }
 
     /// As [`reply`](Self::reply). No policy evicts the response to a request that opens streams (specification, 17.4.5).
-    #[cold]
     pub(super) fn reply_to(&mut self, request: &Requested, response: Response, out: &mut Out) {
         if opens_streams(request.kind, request.target.as_deref().unwrap_or_default()) {
             let _ = self.enqueue_sparing(Body::Response(response), Rank::Exempt, None, out);
@@ -153,7 +148,6 @@ impl Link {
         }
     }
 
-    #[inline(never)]
     fn enqueue_batches(&mut self, out: &mut Out) {
         for batch in self.inbound.take_batches() {
             let events = batch.len();
@@ -293,7 +287,6 @@ impl Link {
     }
 
     /// Queues the held updates while there is room.
-    #[inline(never)]
     pub(super) fn flush_progress(&mut self, out: &mut Out) {
         while let Some(request) = self.inbound.next_progress().cloned()
             && self.enqueue_progress(&request, out)
@@ -341,7 +334,6 @@ impl Link {
     }
 
     /// Queues the last update of a finished job ahead of its response. Like the response, it may exceed the caps.
-    #[inline(never)]
     fn send_last_progress(&mut self, request: &MessageId, progress: &Progress, out: &mut Out) {
         let may_be_lost =
             |id| !self.cx.state.is_online() && self.outbound.needs_repeat(&self.cx, id);

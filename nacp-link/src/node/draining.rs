@@ -61,7 +61,6 @@ impl Node {
         since.is_some_and(|since| since + SHORT_OUTAGE <= now)
     }
 
-    #[cold]
     pub(super) fn check_delivery(&mut self) {
         let Some(delivery) = &mut self.delivery else {
             return;

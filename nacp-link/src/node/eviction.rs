@@ -38,7 +38,6 @@ impl Node {
         self.memory.runs_short() && self.evict()
     }
 
-    #[cold]
     fn evict(&mut self) -> bool {
         let mut debts = self.debts();
         // Memory held for dropped apps, or for apps behind our gateways, is no reason to evict a candidate.

@@ -27,7 +27,6 @@ impl Node {
     }
 
     /// Handles a receipt from the app of a link, or from its gateway in its name.
-    #[cold]
     pub(super) fn handle_receipt(&mut self, peer: PeerId, key: LinkKey) {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;

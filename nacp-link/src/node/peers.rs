@@ -173,7 +173,6 @@ impl Node {
 
     /// Reports that a bulk message can never be sent. `index` is its position, from zero, in this connection's bulk
     /// lane.
-    #[cold]
     pub fn handle_send_failed(&mut self, now: Instant, peer: PeerId, index: u64) {
         self.out.set_now(now);
         let submitted = self.peers.get(peer).and_then(|peer| peer.submitted(index));

@@ -1,7 +1,5 @@
 //! The receive path (specification, section 8).
 
-use std::hint::cold_path;
-
 use super::gateway::lane_of;
 use super::*;
 use crate::farewell::Farewell;
@@ -70,7 +68,6 @@ impl Node {
     }
 
     /// Who may speak on a peer depends on how far it has come.
-    #[inline(never)]
     fn sort(&mut self, peer: PeerId, inbound: Inbound) {
         let Some(known) = self.peers.get_mut(peer) else {
             return;
@@ -127,7 +124,6 @@ impl Node {
         }
     }
 
-    #[cold]
     pub(super) fn reject(&mut self, peer: PeerId, decoded: &Decoded, reason: Reason) {
         let kind = MessageReport::InboundError;
         self.out.report_message(kind, Some(peer), reason, decoded);
@@ -179,7 +175,7 @@ impl Node {
         }
     }
 
-    #[inline(always)]
+    #[inline]
     fn pass_to_link(&mut self, peer: PeerId, key: LinkKey, message: Message) {
         if let Some(link) = self.links.get_mut(key)
             && link.handle(peer, message, &mut self.out)
@@ -205,13 +201,11 @@ impl Node {
         match decoded {
             Decoded::Message(message) => return !self.intercept(peer, bound, key, message, bytes),
             Decoded::Malformed(malformed) => {
-                cold_path();
                 if let Some(link) = self.links.get_mut(key) {
                     link.handle_malformed(peer, malformed.clone(), &mut self.out);
                 }
             }
             Decoded::Unknown { .. } => {
-                cold_path();
                 let (kind, reason) = (MessageReport::MessageError, Reason::UnknownType);
                 self.out.report_message(kind, Some(peer), reason, decoded);
             }
@@ -234,10 +228,14 @@ impl Node {
         link.liveness_mut().count_message();
         if let Some(Body::Ack { parent_id, more }) = decoded.body() {
             if *parent_id == RECEIPT {
-                cold_path();
                 self.handle_receipt(peer, key);
-            } else if !link.handle_acks(parent_id, more, &mut self.out) {
-                cold_path();
+                return false;
+            }
+            let mut is_known = true;
+            for id in std::iter::once(parent_id).chain(more) {
+                is_known &= link.handle_ack(id, &mut self.out);
+            }
+            if !is_known {
                 let (kind, reason) = (MessageReport::AckError, Reason::HasNoConsumer);
                 self.out.report_message(kind, Some(peer), reason, decoded);
             }
@@ -245,7 +243,6 @@ impl Node {
         }
         if decoded.message_type().is_none_or(MessageType::is_reliable) {
             if link.is_flooded() {
-                cold_path();
                 return false;
             }
             let answered = match decoded.body() {
@@ -275,17 +272,17 @@ impl Node {
             let id = decoded.envelope().id;
             known.acknowledge(link.app(), id.clone(), when, &mut self.out);
             if let Some(is_challenge) = heartbeat {
-                cold_path();
                 // Nothing to remember: a repeat finds no heartbeat that waits for it.
                 if is_challenge {
                     self.refuse_claims(key);
                 }
                 return false;
             }
-            if !link.is_new(id) {
-                cold_path();
-                // This response is what reveals a new instance, whose ids may repeat those of the old one.
-                return answered.is_some_and(|id| link.session().introduction().awaits(id));
+            // This response is what reveals a new instance, whose ids may repeat those of the old one.
+            if !link.is_new(id)
+                && !answered.is_some_and(|id| link.session().introduction().awaits(id))
+            {
+                return false;
             }
         }
         true
@@ -326,7 +323,6 @@ impl Node {
         true
     }
 
-    #[cold]
     fn answer_heartbeat(&mut self, peer: PeerId, message: &Message) {
         if let Some(peer) = self.peers.get_mut(peer) {
             let yes = Payload::binary(&true).unwrap_or_default();
@@ -339,7 +335,6 @@ impl Node {
     }
 
     /// Responds to a plain query for our declarations.
-    #[cold]
     fn tell_decl(&mut self, key: LinkKey, message: &Message) {
         let payload = self.config.decl.to_payload();
         if let Some(link) = self.links.get_mut(key) {
@@ -348,7 +343,6 @@ impl Node {
     }
 
     /// The app leaves: it gets its answer, and nothing more of it is handled.
-    #[cold]
     fn handle_unregister(&mut self, peer: PeerId, key: LinkKey, message: &Message, bytes: &Bytes) {
         let Some(known) = self.peers.get_mut(peer) else {
             return;

@@ -66,7 +66,6 @@ impl Node {
         self.open_behind_gateway(app)
     }
 
-    #[cold]
     fn open_behind_gateway(&mut self, app: &AppId) -> Result<LinkKey, Undelivered> {
         if self.gateways.all().is_empty() || app.is_any() || !self.is_running() {
             return Err(Undelivered::NoRoute);

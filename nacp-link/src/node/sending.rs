@@ -1,7 +1,5 @@
 //! The application's send commands.
 
-use std::hint::cold_path;
-
 use nacp_proto::{Body, Payload, Signal, Text};
 
 use super::*;
@@ -17,7 +15,6 @@ impl Node {
             return Err(Undelivered::Terminated);
         }
         self.find_or_open_link(to).inspect_err(|reason| {
-            cold_path();
             let reason = if *reason == Undelivered::SelfAddressed {
                 Reason::SelfAddressed
             } else {
@@ -222,7 +219,6 @@ impl Node {
         self.out.set_now(now);
         let link = self.links.get_mut(running.link);
         let Some(link) = link.filter(|link| link.session().is_current(running)) else {
-            cold_path();
             return self.out.undelivered(token, Undelivered::Discarded);
         };
         link.respond(&running.request, answer, token, &mut self.out);

@@ -15,7 +15,6 @@ impl Node {
         }
     }
 
-    #[inline(never)]
     fn update(&mut self) {
         loop {
             self.update_links();
@@ -57,7 +56,6 @@ impl Node {
     }
 
     /// The links that wait at a peer hand it their records in turn, while it has room.
-    #[inline(never)]
     pub(super) fn write(&mut self, peer: PeerId) {
         let Some(peer) = self.peers.get_mut(peer) else {
             return;

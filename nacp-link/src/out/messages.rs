@@ -108,7 +108,6 @@ pub(crate) const fn is_aside(id: &MessageId) -> bool {
 }
 
 /// Decodes one of our own messages.
-#[cold]
 pub(crate) fn read(encoded: &Encoded) -> Option<Message> {
     Message::decode(&encoded.to_bytes()).ok()?.into_message()
 }

@@ -16,7 +16,6 @@ impl Out {
         self.interest = interest;
     }
 
-    #[cold]
     fn report(&mut self, report: Report) {
         self.tell(Event::Report(report));
     }
@@ -54,14 +53,9 @@ impl Out {
         tracing::debug!(target: LOG, ?peer, ?message_type, id = %decoded.envelope().id, from = %decoded.envelope().from, "inbound");
         self.totals.received(message_type);
         if self.interest.contains(Interest::inbound(message_type)) {
-            self.report_inbound(peer, decoded);
+            let subject = Box::new(decoded.into());
+            self.report(Report::Inbound { peer, subject });
         }
-    }
-
-    #[cold]
-    fn report_inbound(&mut self, peer: PeerId, decoded: &Decoded) {
-        let subject = Box::new(decoded.into());
-        self.report(Report::Inbound { peer, subject });
     }
 
     pub(crate) fn outbound(&mut self, peer: Option<PeerId>, message: &Message) {
@@ -74,7 +68,7 @@ impl Out {
     }
 
     /// Reports an encoded message, decoding it only if the report is enabled.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn outbound_encoded(&mut self, peer: PeerId, encoded: &Encoded) {
         let is_wanted =
             self.interest.any_outbound() || tracing::enabled!(target: LOG, tracing::Level::DEBUG);
@@ -83,7 +77,6 @@ impl Out {
         }
     }
 
-    #[cold]
     fn decode_outbound(&mut self, peer: PeerId, encoded: &Encoded) {
         if let Some(message) = read(encoded) {
             self.outbound(Some(peer), &message);
@@ -150,7 +143,6 @@ impl Out {
         }
     }
 
-    #[cold]
     fn emit_message_report(
         &mut self,
         kind: MessageReport,

@@ -168,7 +168,6 @@ impl Peer {
         }
     }
 
-    #[inline(never)]
     fn send_acks(&mut self, out: &mut Out) {
         if let Some(acks) = self.acks.take() {
             let body = Body::Ack {

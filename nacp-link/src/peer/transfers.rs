@@ -114,8 +114,7 @@ impl Peer {
         })
     }
 
-    /// A large message has been handed to the transport. Kept out of line, because every send inlines its caller.
-    #[inline(never)]
+    /// A large message has been handed to the transport.
     pub(super) fn watch_large(&mut self, out: &mut Out) {
         let transfers = self.transfers.get_or_insert_default();
         let writing = transfers.writing.get_or_insert_with(|| Writing {

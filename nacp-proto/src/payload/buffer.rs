@@ -48,7 +48,6 @@ impl Buffer {
         }
     }
 
-    #[inline(never)]
     fn leave_stack(&mut self, bytes: &[u8]) -> io::Result<()> {
         let filled = self.filled();
         let mut vec = Vec::with_capacity((filled.len() + bytes.len()).max(2 * SMALL));
@@ -58,7 +57,6 @@ impl Buffer {
         Ok(())
     }
 
-    #[cold]
     fn extend_mapped(&mut self, bytes: &[u8]) -> io::Result<()> {
         let (start, end) = (self.filled().len(), self.filled().len() + bytes.len());
         if let Self::Mapped { map, len } = self

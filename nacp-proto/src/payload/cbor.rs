@@ -72,7 +72,6 @@ impl Cbor {
 }
 
 impl ByteString {
-    #[cold]
     fn whole(&self) -> &Bytes {
         self.whole
             .get_or_init(|| [&self.head[..], &self.bytes].concat().into())

@@ -18,7 +18,6 @@ mod typed_array;
 
 use std::any::type_name;
 use std::borrow::Cow;
-use std::hint::cold_path;
 
 use serde::de::{self, DeserializeOwned, Visitor};
 
@@ -51,15 +50,11 @@ pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
     match binary.read_all() {
         Ok(value) if error::refused() == before => Ok(value),
-        first => {
-            cold_path();
-            read_again(cbor, method, before, first, &binary)
-        }
+        first => read_again(cbor, method, before, first, &binary),
     }
 }
 
 /// Runs the passes that follow the binary one. This is all of them that is compiled for each type.
-#[cold]
 fn read_again<T: DeserializeOwned>(
     cbor: &[u8],
     method: Method,

@@ -91,7 +91,6 @@ impl Turn {
 }
 
 /// A sender outside the runtime keeps none of its threads, and one whose waker is empty would not poll again.
-#[cold]
 fn can_yield(cx: &Context<'_>) -> bool {
     let polls_once = cx.waker().data().is_null() && !FIRST_POLL.will_wake(cx.waker());
     !polls_once && Handle::try_current().is_ok()
@@ -111,7 +110,6 @@ impl Driver {
         }
     }
 
-    #[cold]
     fn stand_in(self: &Arc<Self>) {
         let (backstop, _runtime) = (&self.backstop, self.scheduler.enter_context());
         // Whoever has the lock may be about to send, and otherwise the next tick does.

@@ -1,7 +1,6 @@
 //! The reader and writer tasks of a connection.
 
 use std::future::poll_fn;
-use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::vec::Drain;
@@ -129,7 +128,6 @@ struct Reader {
 impl Reader {
     async fn run(&mut self, receiver: &mut Receiver) {
         let fault = self.read(receiver).await.err();
-        cold_path();
         let close = match fault {
             None => Close::Flush,
             Some(_) => Close::Abort,
@@ -145,7 +143,6 @@ impl Reader {
             let batch = tokio::select! {
                 biased;
                 command = poll_fn(|cx| self.io.poll_command(cx)) => {
-                    cold_path();
                     match command {
                         Command::Registered { native, account } => {
                             receiver.registered();
@@ -202,7 +199,6 @@ impl Reader {
             let congested = std::mem::take(&mut deferred.wakes.congested);
             deferred.finish(driver);
             if !congested.is_empty() {
-                cold_path();
                 self.wait_for_readers(&congested).await;
             }
             if messages.len() == 0 {
@@ -225,7 +221,6 @@ impl Reader {
             .map(|first| first.decoded.envelope().from.clone());
         self.driver.feed(Flush::Into(deferred), |state, now| {
             if is_progress {
-                cold_path();
                 state.node().handle_progress(now, self.peer);
             }
             for message in messages.take(MAX_BATCH) {

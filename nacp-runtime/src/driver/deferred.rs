@@ -1,7 +1,6 @@
 //! The work that waits until the lock is released.
 
 use std::cell::Cell;
-use std::hint::cold_path;
 use std::mem::take;
 use std::sync::Arc;
 
@@ -40,10 +39,7 @@ impl Deferred {
     #[inline]
     pub(super) fn new(may_batch: bool) -> Box<Self> {
         let spare = SPARE.try_with(Cell::take).ok().flatten();
-        let mut deferred = spare.unwrap_or_else(|| {
-            cold_path();
-            Box::default()
-        });
+        let mut deferred = spare.unwrap_or_default();
         deferred.may_batch = may_batch;
         deferred
     }
@@ -61,7 +57,6 @@ impl Deferred {
                 return self.recycle();
             }
         }
-        cold_path();
         let owner = Arc::clone(driver);
         driver
             .scheduler
@@ -80,9 +75,10 @@ impl Deferred {
             }
         }
         self.writes.flushes.clear();
-        if !self.writes.closes.is_empty() {
-            self.close();
+        for (io, how) in &self.writes.closes {
+            io.sender.close(*how);
         }
+        self.writes.closes.clear();
         if !self.accepted.is_empty() {
             let mut written = take(&mut self.accepted);
             driver.feed(Flush::Into(self), |state, now| {
@@ -95,7 +91,6 @@ impl Deferred {
         }
     }
 
-    #[cold]
     fn carry(&mut self, driver: &Driver) {
         let fabric = driver.options.fabric.as_ref();
         for (to, message) in self.writes.carried.drain(..) {
@@ -103,13 +98,6 @@ impl Deferred {
             if !fabric.is_some_and(|fabric| fabric.send(driver.instance, to, message)) {
                 driver.lock().node().handle_not_carried();
             }
-        }
-    }
-
-    #[cold]
-    fn close(&mut self) {
-        for (io, how) in take(&mut self.writes.closes) {
-            io.sender.close(how);
         }
     }
 
@@ -127,6 +115,7 @@ impl Deferred {
         self.wakes.congested.clear();
         let capacities = [
             self.writes.flushes.capacity(),
+            self.writes.closes.capacity(),
             self.writes.carried.capacity(),
             self.queues.capacity(),
             self.wakes.list.capacity(),

@@ -137,7 +137,6 @@ impl Drop for Connecting<'_> {
     }
 }
 
-#[cold]
 pub(super) fn handle_settled(
     driver: &Arc<Driver>,
     state: &mut State,

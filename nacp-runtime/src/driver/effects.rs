@@ -1,11 +1,10 @@
 //! Routes each of the endpoint's effects to its part, under the lock.
 
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use nacp_jobs::Effect;
-use nacp_link::{Cause, Event, PeerId, Requested};
+use nacp_link::{Cause, Event, PeerId};
 
 use super::deferred::Deferred;
 use super::{Driver, State, accept, dial, hub, store};
@@ -34,7 +33,6 @@ impl State {
             }
         }
         if self.serving.is_draining() {
-            cold_path();
             driver.calls_changed.notify_waiters();
         }
         let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().is_busy(*peer);
@@ -71,7 +69,15 @@ impl State {
                 }
                 self.pending.tokens.settle(token, settlement, wakes);
             }
-            Event::Request(request) => self.queue_request(now, request, out),
+            Event::Request(request) => {
+                let handler = self.handlers.of_request(&request);
+                let value = self.endpoint.node().policy_value(&request.running);
+                let request = self.serving.add_request(now, request);
+                if let Some(value) = value {
+                    request.0.attach(value);
+                }
+                self.start_order.push(handler, request, &mut out.queues);
+            }
             Event::Notified {
                 stream,
                 from,
@@ -89,20 +95,8 @@ impl State {
         }
     }
 
-    #[inline(never)]
-    fn queue_request(&mut self, now: Instant, request: Requested, out: &mut Deferred) {
-        let handler = self.handlers.of_request(&request);
-        let value = self.endpoint.node().policy_value(&request.running);
-        let request = self.serving.add_request(now, request);
-        if let Some(value) = value {
-            request.0.attach(value);
-        }
-        self.start_order.push(handler, request, &mut out.queues);
-    }
-
     // The enums are non-exhaustive, so the compiler demands a last arm. The lint fails if a known variant can reach it.
     #[deny(clippy::wildcard_enum_match_arm)]
-    #[cold]
     fn route_rare_event(&mut self, event: Event, driver: &Arc<Driver>, out: &mut Deferred) {
         let (pending, observers, wakes) = (&mut self.pending, &mut self.observers, &mut out.wakes);
         match event {
@@ -171,8 +165,6 @@ impl State {
         }
     }
 
-    // Out of line, so that the path of ability calls stays small.
-    #[inline(never)]
     #[deny(clippy::wildcard_enum_match_arm)]
     fn route(&mut self, now: Instant, effect: Effect, driver: &Arc<Driver>, out: &mut Deferred) {
         let (notices, wakes) = (&mut self.observers.notices, &mut out.wakes);
@@ -236,7 +228,6 @@ impl State {
 }
 
 /// A later version of a lower crate can add a variant.
-#[cold]
 fn warn_of_unknown(output: &str) {
     tracing::warn!(output, "ignoring an unknown output: update nacp-runtime");
 }

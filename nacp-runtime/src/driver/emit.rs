@@ -1,6 +1,5 @@
 //! Events for local listeners and remote subscribers.
 
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -129,7 +128,6 @@ impl Driver {
         if !self.has_audience() {
             return;
         }
-        cold_path();
         let name = format!("nacp:{kind}:{}:{what}", escape_segment(&id.to_text()));
         // Building the payload takes many times the memory of a structured result.
         if self.has_remotes() || self.bus.has_listener(&name) {

@@ -167,7 +167,6 @@ impl DynHandler<Driver> for SkipAbandoned {
 }
 
 /// A refusal would make a dispatcher try another worker.
-#[cold]
 pub(super) fn skipped() -> Answer {
     tracing::debug!("skipping a request whose caller has given up");
     Failure::new("the caller gave up before the handler started").failed()
@@ -224,7 +223,6 @@ impl DynHandler<Driver> for Sequential {
     }
 }
 
-#[cold]
 pub(super) fn panicked(panic: &(dyn Any + Send)) -> Answer {
     let owned = || panic.downcast_ref::<String>().map(String::as_str);
     let text = panic

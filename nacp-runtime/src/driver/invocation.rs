@@ -1,6 +1,5 @@
 //! A handler's view of its request.
 
-use std::hint::cold_path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -81,7 +80,6 @@ impl Invocation {
         if argument.len() < Account::MIN_DETACHED {
             return None;
         }
-        cold_path();
         let bytes = argument.as_byte_string()?;
         self.driver
             .lock()

@@ -1,6 +1,5 @@
 //! Ability calls that find capacity at once, and so need no boxed future.
 
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -34,7 +33,6 @@ impl Driver {
             let sent =
                 state.send_awaited(|endpoint, token| endpoint.request(now, now, request, token));
             sent.map_err(|refused| {
-                cold_path();
                 state
                     .failure(state.unless_redialling(refused, &request.to, now))
                     .map_or(Refused::Full, Refused::Undelivered)

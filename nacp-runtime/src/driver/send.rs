@@ -1,6 +1,5 @@
 //! Sends with backpressure, and the futures that wait for their outcome.
 
-use std::hint::cold_path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -46,7 +45,6 @@ impl Driver {
         settled_result(to, settlement)
     }
 
-    #[cold]
     pub(super) fn unanswered(&self, to: &AppId, reason: Undelivered) -> RequestError {
         if reason == Undelivered::Unreachable {
             return RequestError::Unreachable(self.why_unreachable(to));
@@ -213,7 +211,6 @@ impl Driver {
         cancel: impl FnOnce(&mut Endpoint, Instant, Token),
     ) {
         if !pending.is_settled() {
-            cold_path();
             self.drive(|state, now| {
                 let waiter = state.pending.tokens.remove(pending.token);
                 waiter.inspect(|_| cancel(&mut state.endpoint, now, pending.token))

@@ -170,7 +170,6 @@ impl StreamWriter {
         self.poll_unready(cx)
     }
 
-    #[inline(never)]
     fn poll_unready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
         ready!(self.end.driver.backstop.poll_turn(cx, &mut self.turn));
         if self.has_room {

@@ -32,7 +32,6 @@ pub(super) async fn run(driver: Arc<Driver>) {
 }
 
 /// Leaves the effects of an input to the flush task, which batches them with later ones.
-#[inline(never)]
 pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, now: Instant) {
     let (scheduler, unsent) = (&driver.scheduler, state.flusher.postpone(now));
     let needs_timer = scheduler.watchdog().is_some() && state.flusher.limit_delay(now);

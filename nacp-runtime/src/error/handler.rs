@@ -38,7 +38,6 @@ impl HandlerError {
 
     /// Rejects an argument that any other worker would also reject. The error has the kind `bad-argument`, and a hub does not
     /// retry it.
-    #[cold]
     pub fn bad_argument(error: &(impl std::fmt::Display + ?Sized)) -> Self {
         let text = format!("cannot read the argument: {error}");
         Self {

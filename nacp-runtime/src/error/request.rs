@@ -1,5 +1,4 @@
 use std::fmt;
-use std::hint::cold_path;
 
 use nacp_jobs::{Failure, FailureClass};
 use nacp_link::{Answer, Settlement, Undelivered};
@@ -164,7 +163,6 @@ impl RequestError {
     }
 
     /// Returns the error for a request to `app` that got no response.
-    #[cold]
     pub fn unanswered(app: &AppId, reason: Undelivered) -> Self {
         if reason == Undelivered::NoRoute {
             Self::UnknownApp(app.clone())
@@ -275,7 +273,6 @@ pub fn settled_result(app: &AppId, settlement: Settlement) -> Result<Payload, Re
             response_result(outcome, payload)
         }
         Settlement::Undelivered(reason) | Settlement::Unanswered(reason) => {
-            cold_path();
             Err(RequestError::unanswered(app, reason))
         }
         // None of the others settles a request.
@@ -294,9 +291,6 @@ pub fn settled_result(app: &AppId, settlement: Settlement) -> Result<Payload, Re
 pub fn response_result(outcome: Outcome, payload: Payload) -> Result<Payload, RequestError> {
     match outcome {
         Outcome::Ok => Ok(payload),
-        Outcome::NotOk { why } => {
-            cold_path();
-            Err(Rejection { why, payload }.into())
-        }
+        Outcome::NotOk { why } => Err(Rejection { why, payload }.into()),
     }
 }

@@ -63,7 +63,6 @@ impl StreamError {
         }
     }
 
-    #[cold]
     pub(crate) fn of(failure: StreamFailure) -> Self {
         match failure {
             StreamFailure::Job(outcome) => match *outcome {

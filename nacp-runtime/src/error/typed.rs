@@ -40,7 +40,6 @@ impl<E: PartialEq> PartialEq for CallError<E> {
 }
 
 impl<E: DeserializeOwned> From<RequestError> for CallError<E> {
-    #[cold]
     fn from(error: RequestError) -> Self {
         if let RequestError::Failed(rejection) = &error
             && error.why() == Some(FAILED)

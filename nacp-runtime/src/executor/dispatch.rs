@@ -44,8 +44,6 @@ pub(crate) async fn run<H: Host>(host: &Arc<H>, queues: &mut Queues<H>) -> (Answ
 }
 
 /// Dispatches `queues` in a new task, which also responds.
-// Out of line, so that the path of a call stays small.
-#[inline(never)]
 pub(crate) fn spawn<H: Host>(host: &Arc<H>, queues: Queues<H>) {
     let owner = Arc::clone(host);
     host.scheduler().spawn(async move {

@@ -64,7 +64,6 @@ impl Scheduler {
         self.spawn_dyn(Box::pin(task))
     }
 
-    #[inline(never)]
     fn spawn_dyn(&self, task: BoxFuture<'static, ()>) -> JoinHandle<()> {
         self.spawn(task)
     }

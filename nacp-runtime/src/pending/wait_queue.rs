@@ -1,6 +1,5 @@
 //! The senders that wait for capacity on each link.
 
-use std::hint::cold_path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Wake, Waker};
@@ -40,7 +39,6 @@ impl WaitQueues {
         if self.0.is_empty() {
             return 0;
         }
-        cold_path();
         self.0.get(app).map_or(0, |(_, len)| *len)
     }
 

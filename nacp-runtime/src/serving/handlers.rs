@@ -99,7 +99,6 @@ impl<H> Handlers<H> {
     }
 
     /// Returns a handler that responds that there is none.
-    #[cold]
     fn not_found(&self, kind: RequestKind, name: &str) -> SharedHandler<H> {
         Arc::new(Missing(self.refusal(kind, name)))
     }

@@ -29,7 +29,6 @@ impl Deadlines {
         }
     }
 
-    #[cold]
     fn insert_into_tree(&mut self, at: Instant, id: MessageId) {
         self.tree.insert((at, id));
     }
@@ -41,7 +40,6 @@ impl Deadlines {
         }
     }
 
-    #[inline(never)]
     fn search_and_remove(&mut self, at: Instant, id: &MessageId) {
         if self.tree.remove(&(at, id.clone())) {
             return;

@@ -1,7 +1,5 @@
 //! Our subscriptions to the app's bus (specification, section 8).
 
-use std::collections::BinaryHeap;
-
 use hashbrown::{HashMap, HashSet};
 use nacp_proto::{MessageId, Outcome, Payload, Response, Text};
 
@@ -117,11 +115,9 @@ impl Streams {
 
     /// Returns those that have a reader, oldest first.
     pub(crate) fn confirmed(&self) -> Vec<MessageId> {
-        let open = self.by_id.iter().filter(|(_, stream)| stream.is_confirmed);
-        // A heap, since `sort` adds kilobytes of code for each type.
-        let open = BinaryHeap::from_iter(open.map(|(id, stream)| (stream.number, id)));
-        let sorted = open.into_sorted_vec();
-        sorted.into_iter().map(|(_, id)| id.clone()).collect()
+        let mut open = Vec::from_iter(self.by_id.iter().filter(|(_, stream)| stream.is_confirmed));
+        open.sort_unstable_by_key(|(_, stream)| stream.number);
+        open.into_iter().map(|(id, _)| id.clone()).collect()
     }
 
     pub(crate) fn len(&self) -> usize {

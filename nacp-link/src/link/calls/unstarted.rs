@@ -17,7 +17,6 @@ impl Call {
             .filter(|_| self.is_movable && out.reports_unstarted)
     }
 
-    #[cold]
     pub(super) fn report_if_unavailable(&self, refusal: &Response, out: &mut Out) {
         if let Some(token) = self.movable_token(out)
             && is_unavailable(refusal)

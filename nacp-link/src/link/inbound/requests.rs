@@ -1,7 +1,5 @@
 //! The app's requests, from their admission to their response (specification, section 8).
 
-use std::hint::cold_path;
-
 use hashbrown::hash_map::Entry;
 use nacp_proto::{Envelope, MessageId, MessageType, RequestKind, Response, Signal, Text};
 
@@ -66,7 +64,6 @@ pub(crate) enum Rejection {
 
 impl Rejection {
     /// Counts the rejection, and returns its response if it has one.
-    #[cold]
     pub(crate) fn respond(self, to: &Requested, out: &mut Out) -> Option<Response> {
         let (id, kind) = (to.id.clone(), Some(to.kind));
         let response = match self {
@@ -103,17 +100,14 @@ impl Inbound {
             requested.target.as_deref().unwrap_or_default(),
         );
         if let Some(error) = self.unavailability(cx, kind, target, unread, out) {
-            cold_path();
             return Err(Rejection::Unavailable(error));
         }
         let Entry::Vacant(entry) = self.running.entry(requested.id.clone()) else {
-            cold_path();
             return Err(Rejection::Duplicate);
         };
         if cx.config.permissions().is_some()
             && Wish::of(kind, target).is_some_and(|action| !cx.may(action))
         {
-            cold_path();
             return Err(Rejection::Forbidden);
         }
         let mut retained = cost_of_headers(requested.options.as_deref());
@@ -233,7 +227,6 @@ impl Inbound {
 }
 
 /// Reports a request that found no handler. Its body is no longer available.
-#[cold]
 pub(crate) fn report_no_processor(cx: &Context, request: &MessageId, out: &mut Out) {
     let subject = Subject {
         envelope: Envelope {

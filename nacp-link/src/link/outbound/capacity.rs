@@ -1,6 +1,5 @@
 //! The caps of the backlog and of ack-pending: backpressure and eviction (specification, section 6).
 
-use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::{Account, MessageId, MessageType, Payload};
@@ -165,7 +164,6 @@ impl Outbound {
         self.outbox.force_push(record).is_ok()
     }
 
-    #[cold]
     fn refuse(&mut self, cx: &Context, bytes: u64, out: &mut Out) -> Refused {
         out.touch(cx.key);
         let pressure = &mut self.backpressure;
@@ -183,7 +181,6 @@ impl Outbound {
         let Some(bytes) = self.backpressure.wanted else {
             return;
         };
-        cold_path();
         if self.has_room_for(cx, bytes) {
             self.backpressure.wanted = None;
             out.tell(Event::Room(cx.app.clone()));

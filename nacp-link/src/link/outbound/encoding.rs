@@ -1,7 +1,5 @@
 //! Encodes each message once, in the compact or the map envelope (specification, section 3.3).
 
-use std::hint::cold_path;
-
 use nacp_proto::{
     Body, Compact, Encoded, EnvelopeRef, MessageId, MessageType, Payload, RequestKind,
 };
@@ -66,7 +64,7 @@ impl Outgoing for &Request {
 
 impl Outbound {
     /// Builds the record for the next position of the outbox.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn encode(
         &mut self,
         cx: &Context,
@@ -133,7 +131,6 @@ impl Outbound {
             && is_compact(encoded)
             && let Some(message) = out::read(encoded)
         {
-            cold_path();
             return message.encode();
         }
         encoded.clone()
@@ -141,7 +138,6 @@ impl Outbound {
 }
 
 /// The map envelope is the longer one, so it also refuses what was too large as a compact message.
-#[inline(never)]
 fn encode_map(
     cx: &Context,
     id: MessageId,

@@ -1,6 +1,5 @@
 //! Submission to the transport, acceptance, and rewinding after a disconnect (specification, section 5).
 
-use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::Encoded;
@@ -50,50 +49,35 @@ impl Outbound {
     }
 
     /// Submits the oldest record of the backlog. Fails with its place if it is too large for the present route.
-    #[inline(never)]
+    #[inline]
     pub(crate) fn submit(
         &mut self,
         cx: &Context,
         peer: &mut Peer,
         out: &mut Out,
     ) -> Result<Submission, Place> {
-        let Some(next) = self.outbox.peek() else {
-            return Ok(Submission::Done);
-        };
-        if next.record.is_cancelled {
-            return self.submit_after_cancelled(cx, peer, out);
+        while let Some(next) = self.outbox.peek() {
+            let place = next.place;
+            if next.record.is_cancelled {
+                self.outbox.remove(place);
+                continue;
+            }
+            let encoded = self.for_route(cx, next.record, out);
+            let bytes = encoded.len() as u64;
+            if bytes > cx.max_message_bytes() {
+                return Err(place);
+            }
+            if !self.may_submit(cx, next.record.rank, bytes, next.span) {
+                break;
+            }
+            let ignores_window = cx.config.is_strict() && self.has_memory(cx);
+            if !ignores_window && !peer.has_room_for(bytes, &cx.config.legacy) {
+                return Ok(Submission::NoRoom);
+            }
+            self.hand_over(cx, place, encoded, peer, out);
+            return Ok(Submission::Sent);
         }
-        let encoded = self.for_route(cx, next.record, out);
-        let bytes = encoded.len() as u64;
-        if bytes > cx.max_message_bytes() {
-            return Err(next.place);
-        }
-        if !self.may_submit(cx, next.record.rank, bytes, next.span) {
-            return Ok(Submission::Done);
-        }
-        let ignores_window = cx.config.is_strict() && self.has_memory(cx);
-        if !ignores_window && !peer.has_room_for(bytes, &cx.config.legacy) {
-            return Ok(Submission::NoRoom);
-        }
-        self.hand_over(cx, next.place, encoded, peer, out);
-        Ok(Submission::Sent)
-    }
-
-    /// Removes all cancelled records at the front, so it recurses only once. Out of line, so that `submit` has no loop.
-    #[cold]
-    #[inline(never)]
-    fn submit_after_cancelled(
-        &mut self,
-        cx: &Context,
-        peer: &mut Peer,
-        out: &mut Out,
-    ) -> Result<Submission, Place> {
-        while let Some(next) = self.outbox.peek()
-            && next.record.is_cancelled
-        {
-            self.outbox.remove(next.place);
-        }
-        self.submit(cx, peer, out)
+        Ok(Submission::Done)
     }
 
     /// Returns whether ack-pending, the app's deduplication window and its gateway have room for one more record.
@@ -101,7 +85,6 @@ impl Outbound {
     fn may_submit(&self, cx: &Context, rank: Rank, bytes: u64, span: Load) -> bool {
         let (in_flight, pending) = (self.outbox.in_flight(), self.outbox.ack_pending());
         if self.poison.is_isolating() {
-            cold_path();
             return in_flight.count + pending.count == 0;
         }
         let unacknowledged = in_flight.bytes.saturating_add(pending.bytes);
@@ -137,7 +120,6 @@ impl Outbound {
         let is_replay = record.submitted_at.replace(out.now()).is_some();
         out.totals.sent(Some(record.message_type));
         if is_replay {
-            cold_path();
             out.totals.replay();
             self.replayed += 1;
         }
@@ -165,7 +147,6 @@ impl Outbound {
         out: &mut Out,
     ) -> Acceptance {
         if !self.is_current(connection) {
-            cold_path();
             self.outbox.accepted_before(place);
             return Acceptance::Stale;
         }
@@ -179,14 +160,10 @@ impl Outbound {
 
     #[inline]
     fn ack_timeout(&self, cx: &Context, place: Place) -> Duration {
+        let timeout = cx.config.ack_timeout;
         if cx.state.gateway().is_none() {
-            return cx.config.ack_timeout;
+            return timeout;
         }
-        self.relayed_ack_timeout(cx.config.ack_timeout, place)
-    }
-
-    #[inline(never)]
-    fn relayed_ack_timeout(&self, timeout: Duration, place: Place) -> Duration {
         let record = self.outbox.get(place);
         let bytes = record.map_or(0, |record| record.encoded.len() as u64);
         let unacknowledged = self.outbox.ack_pending().bytes.saturating_add(bytes);

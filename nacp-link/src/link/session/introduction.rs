@@ -1,7 +1,6 @@
 //! Finds an app through our gateways, where an introduction replaces the register (specification, section 9).
 
 use std::collections::VecDeque;
-use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::{Instance, LinkId, MessageId};
@@ -145,7 +144,6 @@ impl Introduction {
         let Some(latest) = self.sent.back() else {
             return false;
         };
-        cold_path();
         let mut same_route = self.sent.iter().rev().take_while(|it| it.by == latest.by);
         same_route.any(|sent| sent.id == *introduction)
     }

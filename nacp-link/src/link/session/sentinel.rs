@@ -132,7 +132,6 @@ impl Session {
     }
 
     /// Sends the message that is due, ahead of the outbox.
-    #[cold]
     pub(crate) fn send_sentinel(
         &mut self,
         app: &AppId,

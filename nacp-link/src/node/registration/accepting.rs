@@ -287,7 +287,6 @@ impl Node {
     }
 
     /// Refuses the waiting registers, because the existing connection has proved alive.
-    #[cold]
     pub(crate) fn refuse_claims(&mut self, key: LinkKey) {
         let link = self.links.get_mut(key);
         let claims = link.map(|link| link.session_mut().take_claims());

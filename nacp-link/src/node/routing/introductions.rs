@@ -223,7 +223,6 @@ impl Node {
         true
     }
 
-    #[cold]
     fn handle_introduction_response(
         &mut self,
         gateway: LinkKey,

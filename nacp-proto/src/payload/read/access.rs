@@ -82,8 +82,6 @@ impl<'de> de::MapAccess<'de> for &mut Entries<'_, 'de> {
         }
     }
 
-    // Out of line, so that the fields of one type share it.
-    #[inline(never)]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
         seed.deserialize(&mut *self.reader)
     }

@@ -220,7 +220,6 @@ impl<'de> Reader<'de> {
     }
 
     /// Consumes a number as the kind that it is, whichever kind a hand-written visitor has asked for.
-    #[cold]
     pub(super) fn adapt_number(&mut self, visitor: &dyn Expected) -> Option<Scalar> {
         let known = self.adaptations.filter(|known| !known.is_signed)?;
         let visitor = visitor.to_string();
@@ -235,7 +234,6 @@ impl<'de> Reader<'de> {
 
     /// Returns whether a visitor that has asked for bytes gets those of the string behind `head`. The standard byte types do not, nor
     /// does a type with two forms, since the string may be an encoding such as Base64.
-    #[cold]
     pub(super) fn takes_text_as_bytes(&self, head: Head, visitor: &dyn Expected) -> bool {
         self.adaptations.is_some_and(|known| {
             let is_other_form =

@@ -24,7 +24,6 @@ pub(super) fn is_buffer(visitor: &str) -> bool {
 
 impl<'de> Reader<'de> {
     /// Consumes the next item if `visitor` needs it in another shape.
-    #[cold]
     pub(super) fn translate(&mut self, visitor: &dyn Expected) -> Option<Translation<'de>> {
         let mut description = String::with_capacity(64);
         write!(description, "{visitor}").ok()?;

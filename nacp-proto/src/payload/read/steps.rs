@@ -1,4 +1,4 @@
-//! The steps of reading that do not depend on the visitor. Most are out of line, so that they are not compiled for each type.
+//! The steps of reading that do not depend on the visitor. They are here so that they are not compiled for each type.
 
 use std::borrow::Cow;
 use std::str::FromStr;
@@ -33,7 +33,6 @@ impl<'de> Reader<'de> {
             && self.peek().is_ok_and(|head| head.is(Major::Text))
     }
 
-    #[cold]
     fn parse_key<T: FromStr>(&mut self, expected: &dyn Expected) -> Result<T> {
         let key = self.string()?;
         let parsed = str::from_utf8(&key).ok().and_then(|key| key.parse().ok());
@@ -76,7 +75,6 @@ impl<'de> Reader<'de> {
         }
     }
 
-    #[inline(never)]
     fn other_unsigned<T: TryFrom<u128> + FromStr>(&mut self, expected: &dyn Expected) -> Result<T> {
         if self.is_at_string_key() {
             return self.parse_key(expected);
@@ -111,7 +109,6 @@ impl<'de> Reader<'de> {
         self.float(expected)?.f64()
     }
 
-    #[inline(never)]
     pub(super) fn signed<T: TryFrom<i128> + FromStr>(
         &mut self,
         expected: &dyn Expected,

@@ -1,6 +1,5 @@
 //! Combines a route's defaults, a request's options and its parent's deadline into one request.
 
-use std::hint::cold_path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -258,7 +257,6 @@ impl Outgoing {
         let to = content.to.unwrap_or_else(|| self.route.to.clone())?;
         let payload = content.argument?;
         if let Some(error) = self.error.as_deref() {
-            cold_path();
             return Err(error.clone());
         }
         Ok(Request {
@@ -275,7 +273,6 @@ impl Outgoing {
         })
     }
 
-    #[cold]
     fn check_placement(&self) -> Result<(), RequestError> {
         // `idempotent` only grants a permission, so it is harmless where nothing fails over.
         let mut placement = self.placement;

@@ -119,12 +119,10 @@ impl Stage {
     }
 
     /// Makes a call that watches its parent, or may have to wait for capacity or for a worker.
-    #[cold]
     fn waiting(outgoing: &Outgoing, request: &Request) -> Self {
         Self::Boxed(Mutex::new(Self::call(outgoing, request)))
     }
 
-    #[cold]
     fn computing_headers(outgoing: &Outgoing) -> Self {
         let mut outgoing = outgoing.clone();
         Self::boxed(async move {
@@ -151,7 +149,6 @@ impl Stage {
         })
     }
 
-    #[cold]
     fn failed(error: RequestError) -> Self {
         Self::boxed(cooperate_on_error(Err(error)))
     }
