@@ -10,7 +10,7 @@ mod settling;
 mod signals;
 mod state;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -21,7 +21,6 @@ use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, PROBE, Timer, backoff, is_transient};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::Submission;
 use crate::wire::Status;
 use call::{Call, Holder};
@@ -65,9 +64,9 @@ pub(crate) enum Note {
 /// The calls to one worker.
 #[derive(Debug, Default)]
 struct Route {
-    calls: SortedSet<CallId>,
+    calls: BTreeSet<CallId>,
     /// Those with a request or signals to send.
-    ready: SortedSet<CallId>,
+    ready: BTreeSet<CallId>,
     probe: Alarm,
     probes: u32,
     /// When to check next that a hub is not frozen, and at what interval.
@@ -77,9 +76,9 @@ struct Route {
 
 #[derive(Debug, Default)]
 pub(crate) struct Caller {
-    calls: SortedMap<CallId, Box<Call>>,
+    calls: BTreeMap<CallId, Box<Call>>,
     routes: HashMap<AppId, Route>,
-    due: SortedSet<AppId>,
+    due: BTreeSet<AppId>,
     notes: VecDeque<(CallId, Note)>,
     hold_notes: VecDeque<(CallId, HoldNote)>,
     /// The losses that have been reported to the driver, until it reads them or releases their calls.

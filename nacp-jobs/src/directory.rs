@@ -4,6 +4,7 @@ mod announcer;
 mod cursor;
 mod feed;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,6 @@ use nacp_proto::{AppId, Decl};
 
 use crate::effect::Effect;
 use crate::io::{Alarm, Io, Outstanding, Purpose, Timer, backoff, result_of};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::{self, Page};
 pub(crate) use announcer::Announcer;
 pub use cursor::{MemberChange, MemberCursor};
@@ -48,7 +48,7 @@ pub struct Member {
 /// What one gateway has listed. It is kept while the gateway is offline.
 #[derive(Debug, Default)]
 struct Gateway {
-    members: SortedMap<AppId, Arc<Decl>>,
+    members: BTreeMap<AppId, Arc<Decl>>,
     bytes: usize,
     read: Seen,
     is_online: bool,
@@ -79,11 +79,11 @@ type Update = fn(&mut Directory, &mut Io, &AppId, Input<'_>);
 pub struct Directory {
     /// Set by [`track`](Self::track), so that only a program that tracks members links the code for it.
     update: Option<Update>,
-    direct: SortedMap<AppId, Arc<Decl>>,
-    gateways: SortedMap<AppId, Gateway>,
+    direct: BTreeMap<AppId, Arc<Decl>>,
+    gateways: BTreeMap<AppId, Gateway>,
     log: Members,
     /// Apps whose changes the dispatcher has not seen, or `None` if nothing at all has changed.
-    changed: Option<SortedSet<AppId>>,
+    changed: Option<BTreeSet<AppId>>,
     reconnected_at: Instant,
     departed_at: Instant,
 }
@@ -92,8 +92,8 @@ impl Directory {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             update: None,
-            direct: SortedMap::new(),
-            gateways: SortedMap::new(),
+            direct: BTreeMap::new(),
+            gateways: BTreeMap::new(),
             log: Members::default(),
             changed: None,
             reconnected_at: now,
@@ -130,7 +130,7 @@ impl Directory {
             .filter(|(_, gateway)| gateway.is_online)
     }
 
-    pub(crate) fn apps(&self) -> SortedSet<&AppId> {
+    pub(crate) fn apps(&self) -> BTreeSet<&AppId> {
         let listed = self
             .online_gateways()
             .flat_map(|(_, gateway)| gateway.members.keys());
@@ -176,7 +176,7 @@ impl Directory {
         self.changed.get_or_insert_default().extend(apps);
     }
 
-    pub(crate) fn take_changes(&mut self, io: &mut Io) -> Option<SortedSet<AppId>> {
+    pub(crate) fn take_changes(&mut self, io: &mut Io) -> Option<BTreeSet<AppId>> {
         self.changed
             .take()
             .inspect(|_| io.emit(Effect::MembersChanged))

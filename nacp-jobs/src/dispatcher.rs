@@ -4,6 +4,7 @@ mod group;
 mod hash;
 mod superseded;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use hashbrown::HashMap;
@@ -15,7 +16,6 @@ use crate::config::Config;
 use crate::directory::Directory;
 use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::Io;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::{Placement, Submission};
 use group::{Context, Group};
 use superseded::Superseded;
@@ -53,7 +53,7 @@ pub(crate) trait DispatcherInputs: Debug + Send + Sync {
     ) -> CallId;
 
     /// Reacts to the changed members and to the caller's notes, and sends what can be sent.
-    fn advance(&mut self, parts: &mut Parts<'_>, members: Option<SortedSet<AppId>>);
+    fn advance(&mut self, parts: &mut Parts<'_>, members: Option<BTreeSet<AppId>>);
 
     fn handle_link(&mut self, change: &LinkChange);
 
@@ -93,10 +93,10 @@ pub(crate) trait DispatcherInputs: Debug + Send + Sync {
 #[derive(Debug, Default)]
 pub(crate) struct Dispatcher {
     config: Config,
-    groups: SortedMap<GroupId, Group>,
+    groups: BTreeMap<GroupId, Group>,
     by_name: HashMap<(RequestKind, Text, Option<AppId>), GroupId>,
-    by_call: SortedMap<CallId, GroupId>,
-    due: SortedSet<GroupId>,
+    by_call: BTreeMap<CallId, GroupId>,
+    due: BTreeSet<GroupId>,
     superseded: Superseded,
 }
 
@@ -170,7 +170,7 @@ impl DispatcherInputs for Dispatcher {
         call
     }
 
-    fn advance(&mut self, parts: &mut Parts<'_>, members: Option<SortedSet<AppId>>) {
+    fn advance(&mut self, parts: &mut Parts<'_>, members: Option<BTreeSet<AppId>>) {
         self.read_notes(parts);
         if let Some(apps) = members {
             for id in self.groups.keys().copied().collect::<Vec<_>>() {

@@ -26,6 +26,7 @@ mod storage;
 mod timers;
 mod transitions;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Event, Requested, Settlement, Token, Undelivered};
@@ -38,7 +39,6 @@ use crate::io::{HubPurpose, HubTimer, Io, Purpose};
 use crate::owner::controls::Operator;
 use crate::owner::keyed::Keyed;
 use crate::schedule::{HubSchedule, ScheduleError};
-use crate::sorted::SortedSet;
 use crate::status::JobInfo;
 use crate::wire::{Control, Locate};
 use callers::Callers;
@@ -602,7 +602,7 @@ impl HubInputs for Hub {
         self.abandon_store(io);
     }
 
-    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&SortedSet<AppId>>) {
+    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>) {
         let (ledger, placement, callers) = self.parts();
         if !ledger.is_closed() {
             for app in members.into_iter().flatten() {

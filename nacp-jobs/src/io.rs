@@ -2,7 +2,7 @@
 
 mod loopback;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
@@ -13,7 +13,6 @@ use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text
 
 use crate::effect::Effect;
 use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId, RunId, StreamOwner};
-use crate::sorted::SortedSet;
 use crate::wire;
 use loopback::Loopback;
 
@@ -150,7 +149,7 @@ pub(crate) struct Io {
     pub(crate) node: Node,
     pub(crate) now: Instant,
     effects: VecDeque<Effect>,
-    timers: SortedSet<(Instant, Timer)>,
+    timers: BTreeSet<(Instant, Timer)>,
     purposes: HashMap<Token, Purpose>,
     /// Set at a hub.
     loopback: Option<Box<Loopback>>,
@@ -167,7 +166,7 @@ impl Io {
             now,
             // An app without jobs has one at a time.
             effects: VecDeque::with_capacity(1),
-            timers: SortedSet::new(),
+            timers: BTreeSet::new(),
             purposes: HashMap::new(),
             loopback: None,
             last_id: 0,

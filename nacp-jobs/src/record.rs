@@ -9,6 +9,8 @@
 //! While outcomes from before a restart are retained, the entry [`UPTIME`] holds a [`Ledger`]. Releases up to 0.2.1 ignore it
 //! and [`Summary::boot`].
 
+use std::collections::BTreeMap;
+
 use nacp_proto::{AppId, Headers, MessageId, Payload, Text};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -16,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use crate::digest::Digest;
 use crate::history::JobStage;
 use crate::ids::JobKey;
-use crate::sorted::SortedMap;
 use crate::uptime::Ledger;
 
 pub(crate) const FORMAT: u32 = 2;
@@ -191,7 +192,7 @@ pub(crate) fn take_ledger(entries: &mut Vec<(Vec<u8>, Vec<u8>)>) -> Option<Ledge
 
 /// Decodes the contents of a store, oldest job first.
 pub(crate) fn read(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Vec<(JobKey, Record)> {
-    let mut jobs = SortedMap::<JobKey, Fields>::new();
+    let mut jobs = BTreeMap::<JobKey, Fields>::new();
     for (key, value) in entries {
         match parse_key(&key) {
             Some((job, field)) => jobs.entry(job).or_default().0.push((field, value)),

@@ -1,9 +1,9 @@
 //! An ordered set of jobs.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::ids::JobId;
-use crate::sorted::SortedMap;
 
 const BITS: u64 = u64::BITS as u64;
 
@@ -28,14 +28,14 @@ impl<K: Copy + Ord> Numbered for (K, JobId) {
 #[derive(Debug)]
 pub(crate) struct JobSet<T = JobId> {
     /// By the job of their lowest bit. No word is 0.
-    words: SortedMap<T, u64>,
+    words: BTreeMap<T, u64>,
     len: usize,
 }
 
 impl<T> Default for JobSet<T> {
     fn default() -> Self {
         Self {
-            words: SortedMap::new(),
+            words: BTreeMap::new(),
             len: 0,
         }
     }
@@ -237,6 +237,6 @@ mod tests {
             assert!(set.range(a..b).eq(expected()));
             assert!(set.range(a..b).rev().eq(expected().rev()));
         }
-        assert_eq!(set.words, SortedMap::new());
+        assert_eq!(set.words, BTreeMap::new());
     }
 }

@@ -24,7 +24,7 @@ mod sender;
 mod transfer;
 mod values;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use hashbrown::HashMap;
 use nacp_link::Answer;
@@ -32,7 +32,6 @@ use nacp_proto::{AppId, Payload};
 
 use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::{Io, Timer};
-use crate::sorted::SortedSet;
 pub use api::{StreamFailure, Streaming, Written};
 use budget::MemoryMax;
 use claims::Claims;
@@ -73,7 +72,7 @@ pub(crate) struct Streams {
     by_id: HashMap<(AppId, (Side, u64)), StreamOwner>,
     routes: HashMap<AppId, Box<Route>>,
     /// The apps whose links may take more segments.
-    due: SortedSet<AppId>,
+    due: BTreeSet<AppId>,
     commands: VecDeque<Command>,
 }
 

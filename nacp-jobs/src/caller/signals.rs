@@ -1,11 +1,12 @@
 //! The signals of one call, which follow it from request to request (specification, 15.3.10).
 
+use std::collections::BTreeMap;
+
 use nacp_link::{Refused, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Signal};
 
 use crate::ids::CallId;
 use crate::io::{Io, Outstanding, Purpose, is_transient};
-use crate::sorted::SortedMap;
 
 /// The acknowledged signals that are kept for a request that may yet move. With more, it does not.
 const MAX_DELIVERED: usize = 64;
@@ -52,8 +53,8 @@ struct InFlight {
 /// Both tables are ordered by sequence number.
 #[derive(Debug, Default)]
 pub(super) struct Signals {
-    waiting: SortedMap<u64, Pending>,
-    in_flight: SortedMap<u64, InFlight>,
+    waiting: BTreeMap<u64, Pending>,
+    in_flight: BTreeMap<u64, InFlight>,
     delivered: Option<Box<Delivered>>,
     /// Whether the last abort has been acknowledged.
     is_abort_delivered: bool,

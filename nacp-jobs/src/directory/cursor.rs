@@ -1,12 +1,11 @@
 //! Reading the directory as a sequence of changes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use nacp_link::Seen;
 use nacp_proto::AppId;
 
 use super::{Directory, Member};
-use crate::sorted::SortedSet;
 
 /// Changes read from the log at a time.
 const BATCH: usize = 512;
@@ -25,7 +24,7 @@ pub struct MemberChange {
 #[derive(Debug)]
 pub struct MemberCursor {
     seen: Seen,
-    known: SortedSet<AppId>,
+    known: BTreeSet<AppId>,
     changed: VecDeque<AppId>,
 }
 

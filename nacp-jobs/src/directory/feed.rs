@@ -1,5 +1,6 @@
 //! A gateway's side of `NApp.members`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -7,7 +8,6 @@ use nacp_link::{Answer, Members, RunningId, Seen, Wish};
 use nacp_proto::{AppId, Decl};
 
 use crate::io::{Alarm, Io, Timer};
-use crate::sorted::SortedMap;
 use crate::wire::{MEMBERS, Page, PageEntry, encode};
 
 /// Entries in a page. A declaration has at most 64 KiB.
@@ -89,7 +89,7 @@ impl Feed {
 
     pub(crate) fn handle_due(&mut self, io: &mut Io) {
         io.set(&mut self.alarm, Timer::Feed, None);
-        let mut waiting = SortedMap::new();
+        let mut waiting = BTreeMap::new();
         for (request, (order, from, read)) in self.waiting.drain() {
             waiting.insert(order, (request, from, read));
         }

@@ -9,6 +9,7 @@ mod moving;
 mod placing;
 mod task;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use nacp_proto::{AppId, RequestKind, Text};
@@ -20,7 +21,6 @@ use crate::config::Config;
 use crate::directory::Directory;
 use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::{Alarm, Io, Timer, after};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::submission::Placement;
 use candidate::Candidate;
 use task::{Attempt, Task};
@@ -46,20 +46,20 @@ pub(super) struct Group {
     pub(super) kind: RequestKind,
     pub(super) name: Text,
     pub(super) among: Option<AppId>,
-    workers: SortedMap<AppId, Candidate>,
-    tasks: SortedMap<CallId, Box<Task>>,
+    workers: BTreeMap<AppId, Candidate>,
+    tasks: BTreeMap<CallId, Box<Task>>,
     assigned: usize,
-    shared: SortedSet<CallId>,
-    joining: SortedSet<(AppId, CallId)>,
+    shared: BTreeSet<CallId>,
+    joining: BTreeSet<(AppId, CallId)>,
     /// The waiting keyed tasks, by ticket and by key.
-    tickets: SortedMap<u64, CallId>,
-    by_key: SortedSet<(Text, CallId)>,
+    tickets: BTreeMap<u64, CallId>,
+    by_key: BTreeSet<(Text, CallId)>,
     /// The tickets of tasks that end if no worker has their job.
-    join_only: SortedSet<u64>,
+    join_only: BTreeSet<u64>,
     /// Waiting tasks that fail if there is no worker.
-    impatient: SortedSet<CallId>,
+    impatient: BTreeSet<CallId>,
     /// The assigned tasks that wait for a slot at their worker, and could move.
-    stranded: SortedSet<CallId>,
+    stranded: BTreeSet<CallId>,
     /// Whether there are any, or a worker still has state because of them.
     is_seeking: bool,
     /// Gives this group its own order of the workers, so that independent dispatchers do not all begin with the same.
@@ -86,16 +86,16 @@ impl Group {
             kind,
             name,
             among,
-            workers: SortedMap::new(),
-            tasks: SortedMap::new(),
+            workers: BTreeMap::new(),
+            tasks: BTreeMap::new(),
             assigned: 0,
-            shared: SortedSet::new(),
-            joining: SortedSet::new(),
-            tickets: SortedMap::new(),
-            by_key: SortedSet::new(),
-            join_only: SortedSet::new(),
-            impatient: SortedSet::new(),
-            stranded: SortedSet::new(),
+            shared: BTreeSet::new(),
+            joining: BTreeSet::new(),
+            tickets: BTreeMap::new(),
+            by_key: BTreeSet::new(),
+            join_only: BTreeSet::new(),
+            impatient: BTreeSet::new(),
+            stranded: BTreeSet::new(),
             is_seeking: false,
             salt: hash::score(u128::from_be_bytes(cx.io.node.instance().0) as u64, id.0),
             is_unbalanced: false,

@@ -1,5 +1,6 @@
 //! Runs that a failover has left behind, to be stopped when their workers return (specification, 15.5.6).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nacp_link::Settlement;
@@ -7,7 +8,6 @@ use nacp_proto::AppId;
 
 use crate::ids::JobKey;
 use crate::io::{Io, Outstanding, Purpose, Timer};
-use crate::sorted::SortedMap;
 use crate::wire::{self, Supersede};
 
 /// The most runs remembered. The oldest belong to workers that are least likely to return.
@@ -17,8 +17,8 @@ const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Superseded {
-    runs: SortedMap<AppId, SortedMap<JobKey, (u64, Option<Outstanding>)>>,
-    by_age: SortedMap<u64, (AppId, JobKey)>,
+    runs: BTreeMap<AppId, BTreeMap<JobKey, (u64, Option<Outstanding>)>>,
+    by_age: BTreeMap<u64, (AppId, JobKey)>,
 }
 
 impl Superseded {

@@ -177,7 +177,6 @@ impl Endpoint {
     }
 
     /// Returns `None` if the holder does not follow the call.
-    #[inline(never)]
     fn request_under_hold(
         &mut self,
         now: Instant,

@@ -1,5 +1,7 @@
 //! The `NApp.*` abilities that every endpoint serves (specification, sections 9, 13 and 15).
 
+use std::collections::BTreeMap;
+
 use nacp_link::{Answer, LinkInfo, Node, Requested, Wish};
 use nacp_proto::{AppId, Payload};
 use serde::Serialize;
@@ -8,7 +10,6 @@ use super::Endpoint;
 use crate::argument::decode;
 use crate::failure;
 use crate::owner::controls::Operator;
-use crate::sorted::SortedMap;
 use crate::wire::{self, Control, Locate, Supersede, encode};
 
 /// The most links whose round trip one `NApp.links` request has measured.
@@ -150,7 +151,7 @@ fn is_for_hub(ability: &str) -> bool {
 struct Links {
     links: Vec<Link>,
     /// How often each reason has been reported.
-    reported: SortedMap<&'static str, u64>,
+    reported: BTreeMap<&'static str, u64>,
 }
 
 impl Links {

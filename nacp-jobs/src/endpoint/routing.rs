@@ -59,7 +59,6 @@ impl Endpoint {
     }
 
     /// Returns `true` if the event concerns nothing else.
-    #[inline(never)]
     fn show_holder(&mut self, now: Instant, event: &mut Event) -> bool {
         self.io.now = self.io.now.max(now);
         let holder = self.holder.as_mut();
@@ -85,7 +84,6 @@ impl Endpoint {
         }
     }
 
-    #[inline(never)]
     fn advance(&mut self, now: Instant) {
         self.touch(now);
         self.route_local(now);
@@ -180,7 +178,6 @@ impl Endpoint {
         clippy::wildcard_enum_match_arm,
         reason = "all other events are the driver's"
     )]
-    #[inline(never)]
     fn route(&mut self, now: Instant, event: Event) {
         if self.route_to_streams(now, &event) {
             return;

@@ -294,7 +294,6 @@ impl Endpoint {
     }
 
     /// Shows an effect of the job machines to the streams. Returns `false` if it is not for the driver.
-    #[inline(never)]
     pub(super) fn show_streams(&mut self, effect: &Effect) -> bool {
         if let Effect::Node(Event::Settled { token, settlement }) = effect
             && let Some(&Purpose::StreamPart(run)) = self.io.purpose(*token)
@@ -322,7 +321,6 @@ impl Endpoint {
         true
     }
 
-    #[inline(never)]
     pub(super) fn advance_streams(&mut self, now: Instant) {
         self.io.now = self.io.now.max(now);
         self.has_stream_work = false;

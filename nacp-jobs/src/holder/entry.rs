@@ -53,7 +53,6 @@ pub(super) struct Subscription {
 }
 
 impl Entry {
-    #[cold]
     pub(super) fn is_shed_call(&self) -> bool {
         matches!((&self.kind, self.refusal.as_deref()), (Kind::Call { .. }, Some(Settlement::Answered(refusal)))
             if Failure::read(&refusal.response.payload).is(Failure::OVERLOADED))

@@ -1,12 +1,12 @@
 //! The order, the caps and the retry timers of what is held (specification, 18.2).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nacp_link::{Refused, Token};
 use nacp_proto::AppId;
 
 use crate::io::{Alarm, Io, PROBE, Timer, backoff};
-use crate::sorted::{SortedMap, SortedSet};
 
 /// The approximate bytes of a held request beside its payload.
 const ENTRY_COST: u64 = 512;
@@ -19,9 +19,9 @@ pub(super) type Position = (u64, Token);
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
-    by_app: SortedMap<AppId, Queue>,
+    by_app: BTreeMap<AppId, Queue>,
     /// The apps whose queue may be able to advance.
-    due: SortedSet<AppId>,
+    due: BTreeSet<AppId>,
     memory: u64,
     /// Whether a send has been refused for lack of room, and whether there is more room since.
     has_refused: bool,
@@ -31,9 +31,9 @@ pub(super) struct Queues {
 #[derive(Debug, Default)]
 struct Queue {
     /// These leave as soon as the link takes them, and newer requests wait behind them.
-    ready: SortedSet<Position>,
+    ready: BTreeSet<Position>,
     /// An online app has refused these. They hold up nothing, since the work that it is finishing may need newer requests.
-    delayed: SortedSet<Position>,
+    delayed: BTreeSet<Position>,
     bytes: u64,
     /// The next retry or probe.
     alarm: Alarm,
@@ -43,11 +43,11 @@ struct Queue {
 }
 
 impl Queue {
-    const fn len(&self) -> usize {
+    fn len(&self) -> usize {
         self.ready.len() + self.delayed.len()
     }
 
-    const fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.len() + self.retried.0 == 0
     }
 

@@ -6,13 +6,14 @@ mod reservations;
 mod starts;
 mod workers;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use nacp_proto::{AppId, Text};
 
 use super::job::blame::Company;
 use super::job::record::Record;
 use super::storage::format::job_of_attempt;
 use crate::ids::JobId;
-use crate::sorted::{SortedMap, SortedSet};
 pub(super) use attempt::{Attempt, Channel, Draft, Inputs, PendingPart};
 use lingering::Lingering;
 pub(super) use reservations::PER_WORKER;
@@ -25,9 +26,9 @@ use workers::{Worker, Workers};
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     /// Each is also listed by its worker.
-    current: SortedMap<JobId, Box<Attempt>>,
+    current: BTreeMap<JobId, Box<Attempt>>,
     /// Those that an earlier run of the hub has reserved, and may not have sent.
-    pub(super) unconfirmed: SortedSet<JobId>,
+    pub(super) unconfirmed: BTreeSet<JobId>,
     pub(super) starts: Starts,
     pub(super) reservations: Reservations,
     pub(super) workers: Workers,

@@ -14,6 +14,7 @@ mod select;
 mod stub;
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use hashbrown::HashMap;
@@ -30,7 +31,6 @@ use crate::owner::index::KeyIndex;
 use crate::owner::pool::Pool;
 use crate::owner::shares::Shares;
 use crate::set::JobSet;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::Status;
 use archive::Archive;
 pub(super) use archive::{SEGMENT_NUMBERS, Tuning};
@@ -156,7 +156,7 @@ pub(super) struct Catalog {
     /// Those that are not archived.
     jobs: HashMap<JobId, Box<Job>>,
     /// The finished ones among them, by their expiry.
-    recent: SortedSet<(u64, JobId)>,
+    recent: BTreeSet<(u64, JobId)>,
     archive: Archive,
     /// The archived jobs whose records are in use.
     fetched: HashMap<JobId, Box<Job>>,
@@ -166,13 +166,13 @@ pub(super) struct Catalog {
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, JobSet>,
     /// Of the unfinished jobs.
-    deadlines: SortedSet<(u64, JobId)>,
+    deadlines: BTreeSet<(u64, JobId)>,
     /// By date, unlike the deadlines.
-    starts: SortedSet<(u64, Rank)>,
-    queues: SortedMap<Text, Queue>,
+    starts: BTreeSet<(u64, Rank)>,
+    queues: BTreeMap<Text, Queue>,
     batches: Batches,
     /// The names whose queue positions have changed.
-    moved: SortedSet<Text>,
+    moved: BTreeSet<Text>,
     outcomes: Shares<(u64, JobId)>,
     unfinished: u64,
     unfinished_bytes: u64,

@@ -1,5 +1,6 @@
 //! The options of a hub.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
@@ -9,7 +10,6 @@ use crate::argument;
 use crate::io::backoff;
 use crate::rate::Rate;
 use crate::schedule::{HubSchedule, ScheduleError};
-use crate::sorted::SortedSet;
 
 /// The ticks in one lease.
 pub(super) const TICKS: u32 = 8;
@@ -101,7 +101,7 @@ impl HubConfig {
     ///
     /// Names the first schedule with a bad or repeated id, an unknown job, invalid options or an argument beyond the limits.
     pub fn check_schedules(&self, schedules: &[HubSchedule]) -> Result<(), ScheduleError> {
-        let mut ids = SortedSet::new();
+        let mut ids = BTreeSet::new();
         schedules.iter().try_for_each(|schedule| {
             let checked = if !(1..=128).contains(&schedule.id.len()) {
                 Err("an id has 1 to 128 bytes".to_owned())
@@ -134,7 +134,7 @@ impl HubConfig {
         if let Some((option, _)) = fixed.into_iter().find(|(_, is_same)| !is_same) {
             return Err(HubConfigError::NeedsRestart(option));
         }
-        let mut names = SortedSet::new();
+        let mut names = BTreeSet::new();
         if let Some(job) = new.jobs.iter().find(|job| !names.insert(&job.name)) {
             return Err(HubConfigError::DuplicateName(job.name.clone()));
         }

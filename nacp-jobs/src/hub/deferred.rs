@@ -1,6 +1,6 @@
 //! The work that waits for the records of archived jobs, and the records that it keeps in memory.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::{HashMap, HashSet};
 use nacp_link::{Answer, Requested, RunningId, Undelivered};
@@ -10,7 +10,6 @@ use super::catalog::Unread;
 use crate::ids::JobId;
 use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
-use crate::sorted::SortedMap;
 use crate::wire::{Control, Locate};
 
 /// Why a request has not been carried out.
@@ -77,7 +76,7 @@ pub(super) struct Missed {
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
     /// None is empty.
-    lanes: SortedMap<Lane, VecDeque<Waiting>>,
+    lanes: BTreeMap<Lane, VecDeque<Waiting>>,
     pub(super) missed: HashMap<RunningId, Missed>,
     /// The failures to mark as reported as soon as they are fetched, before any request sees them.
     pub(super) reported: HashSet<JobId>,
@@ -112,7 +111,7 @@ impl Deferred {
         first
     }
 
-    pub(super) fn take_all(&mut self) -> SortedMap<Lane, VecDeque<Waiting>> {
+    pub(super) fn take_all(&mut self) -> BTreeMap<Lane, VecDeque<Waiting>> {
         std::mem::take(&mut self.lanes)
     }
 

@@ -1,5 +1,6 @@
 //! What an endpoint needs of its hub.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,6 @@ use crate::history::QueueInfo;
 use crate::io::{HubPurpose, HubTimer, Io};
 use crate::owner::controls::Operator;
 use crate::schedule::{HubSchedule, ScheduleError};
-use crate::sorted::SortedSet;
 use crate::status::JobInfo;
 use crate::wire::{Control, Locate};
 
@@ -92,5 +92,5 @@ pub(crate) trait HubInputs: Debug + Send + Sync {
     fn handle_read(&mut self, io: &mut Io, result: Result<Vec<Option<Vec<u8>>>, String>);
 
     /// Does the work that the inputs since the last call have made possible.
-    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&SortedSet<AppId>>);
+    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>);
 }

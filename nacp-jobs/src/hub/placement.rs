@@ -9,6 +9,8 @@ mod running;
 mod sending;
 mod starting;
 
+use std::collections::BTreeSet;
+
 use hashbrown::HashMap;
 use nacp_proto::{AppId, Text};
 
@@ -23,7 +25,6 @@ use crate::history::WorkerInfo;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::mailbox::Mailbox;
-use crate::sorted::SortedSet;
 use crate::wire::Held;
 
 /// Inputs of at most so many bytes do not wait for memory. The slots bound them.
@@ -66,7 +67,7 @@ impl Placement {
         self.attempts.get(id)
     }
 
-    pub(super) fn attempts_of(&self, app: &AppId) -> SortedSet<JobId> {
+    pub(super) fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
         self.attempts.workers.attempts_of(app)
     }
 

@@ -5,12 +5,14 @@ mod pace;
 mod queue;
 mod rates;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use nacp_proto::{AppId, Text};
 
 use super::config::HubJob;
 use crate::history::WorkerInfo;
 use crate::ids::JobId;
-use crate::sorted::{SortedMap, SortedSet};
+use crate::membership::Membership;
 use crate::wire::Shared;
 pub(super) use health::Evidence;
 use health::Streak;
@@ -76,7 +78,7 @@ struct Member {
     solitary: u32,
     survivors: u32,
     in_transit: u64,
-    slots: SortedMap<Text, Slots>,
+    slots: BTreeMap<Text, Slots>,
     groups: Vec<Group>,
 }
 
@@ -108,12 +110,12 @@ struct Slots {
 struct Name {
     queue: Queue,
     /// The workers with a free slot, by load.
-    free: SortedSet<(u64, AppId)>,
+    free: BTreeSet<(u64, AppId)>,
     /// The workers that are worth waiting for, and those of them that do not seem broken.
-    able: SortedSet<AppId>,
-    healthy: SortedSet<AppId>,
+    able: BTreeSet<AppId>,
+    healthy: BTreeSet<AppId>,
     /// Healthy workers that may be about to reconnect, and until when. A broken one must not gain by reconnecting first.
-    expected: SortedMap<AppId, u64>,
+    expected: BTreeMap<AppId, u64>,
     /// When a worker last left in a streak.
     failing_left_at: Option<u64>,
     /// The scheduler's count of turns when it last took a shared slot.
@@ -124,15 +126,15 @@ struct Name {
 
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
-    names: SortedMap<Text, Name>,
-    members: SortedMap<AppId, Member>,
+    names: BTreeMap<Text, Name>,
+    members: BTreeMap<AppId, Member>,
     /// The names for which a job may be able to start, by their last turn.
-    changed: SortedSet<(u64, Text)>,
+    changed: BTreeSet<(u64, Text)>,
     turns: u64,
     rates: Rates,
     in_transit: u64,
     /// The names whose next job waits until fewer bytes are in transit.
-    starved: SortedSet<Text>,
+    starved: BTreeSet<Text>,
 }
 
 impl Member {
@@ -178,7 +180,7 @@ impl Scheduler {
     pub(super) fn set_policies(&mut self, policies: &[HubJob]) {
         let known = self.names.keys().map(|name| (name.clone(), None));
         let listed = policies.iter().map(|it| (Text::new(&it.name), Some(it)));
-        for (name, policy) in known.chain(listed).collect::<SortedMap<_, _>>() {
+        for (name, policy) in known.chain(listed).collect::<BTreeMap<_, _>>() {
             self.queue(&name).configure(policy);
             self.collect_pace(&name);
         }

@@ -1,12 +1,13 @@
 //! When each of a hub's schedules is due (specification, 16.7.9). Times are dates in milliseconds.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
 use crate::history::ScheduleInfo;
 use crate::ids::JobId;
 use crate::record::is_default;
 use crate::schedule::HubSchedule;
-use crate::sorted::{SortedMap, SortedSet};
 
 /// A cursor that is further ahead was written under a wrong clock, and would stop the schedule until then. In milliseconds.
 const MAX_LEAD: u64 = 3 * 3_600_000;
@@ -61,9 +62,9 @@ impl Entry {
 
 #[derive(Debug, Default)]
 pub(super) struct Schedules {
-    entries: SortedMap<String, Entry>,
+    entries: BTreeMap<String, Entry>,
     /// By date.
-    due: SortedSet<(u64, String)>,
+    due: BTreeSet<(u64, String)>,
     /// The latest date at which they have been looked at.
     seen: u64,
 }
@@ -94,7 +95,7 @@ impl Schedules {
     pub(super) fn load(
         &mut self,
         configured: &[HubSchedule],
-        mut stored: SortedMap<String, Cursor>,
+        mut stored: BTreeMap<String, Cursor>,
         now: u64,
     ) -> Vec<(String, Option<Cursor>)> {
         let mut changes = Vec::new();
@@ -135,7 +136,7 @@ impl Schedules {
     }
 
     /// Removes all schedules, to be [loaded](Self::load) again.
-    pub(super) fn take_cursors(&mut self) -> SortedMap<String, Cursor> {
+    pub(super) fn take_cursors(&mut self) -> BTreeMap<String, Cursor> {
         let entries = std::mem::take(self).entries.into_iter();
         entries.map(|(id, entry)| (id, entry.cursor)).collect()
     }

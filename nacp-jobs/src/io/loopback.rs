@@ -3,7 +3,7 @@
 //! They become the events that a link would have produced, so neither the caller nor the hub has a second code path. Each
 //! method of [`Io`] here passes any other message to the node.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nacp_link::{
     Answer, Answered, Event, Refused, Request, Requested, RunningId, Settlement, Tell, Token,
@@ -12,7 +12,6 @@ use nacp_link::{
 use nacp_proto::{AppId, MessageId, Payload, RequestKind, Signal, Text};
 
 use super::Io;
-use crate::sorted::{SortedMap, SortedSet};
 
 /// Returns the name of the job that a request is for.
 type NameOf = fn(&Requested) -> Option<Text>;
@@ -20,10 +19,10 @@ type NameOf = fn(&Requested) -> Option<Text>;
 #[derive(Debug)]
 pub(super) struct Loopback {
     /// The jobs that may be requested.
-    names: SortedSet<Text>,
+    names: BTreeSet<Text>,
     name_of: NameOf,
     /// The unanswered requests, statuses and parts, each with its token unless it has been abandoned.
-    open: SortedMap<MessageId, Option<Token>>,
+    open: BTreeMap<MessageId, Option<Token>>,
     /// New requests are refused while so many messages are open.
     capacity: usize,
     events: VecDeque<Event>,
@@ -51,7 +50,7 @@ impl Io {
     /// Opens the loopback, or replaces its names and its capacity.
     pub(crate) fn open_loopback(
         &mut self,
-        names: SortedSet<Text>,
+        names: BTreeSet<Text>,
         name_of: NameOf,
         capacity: usize,
     ) {

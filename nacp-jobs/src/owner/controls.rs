@@ -1,5 +1,6 @@
 //! Operators that wait for a job to pause or end (specification, 15.6.3).
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, RunningId, Token};
@@ -10,7 +11,6 @@ use crate::failure::Failure;
 use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
-use crate::sorted::SortedMap;
 use crate::status::JobState;
 use crate::wire::{Control, Ended, encode};
 
@@ -66,7 +66,7 @@ impl PendingControl {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Controls(SortedMap<JobId, Vec<(PendingControl, Instant)>>);
+pub(crate) struct Controls(BTreeMap<JobId, Vec<(PendingControl, Instant)>>);
 
 impl Controls {
     /// [`complete`](Self::complete) must be called when `timer` fires.

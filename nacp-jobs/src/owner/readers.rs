@@ -2,7 +2,7 @@
 //!
 //! A reader outlives its job until it has received the remaining parts and the response.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hashbrown::HashMap;
 use nacp_link::{
@@ -13,7 +13,6 @@ use nacp_proto::{AppId, Charge, MessageId, Payload};
 use crate::failure;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::{self, Status, encode};
 
 /// What may wait for a reader that is offline or only watches.
@@ -135,12 +134,12 @@ impl Reader {
 
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
-    all: SortedMap<ReaderId, Box<Reader>>,
-    by_job: SortedSet<(JobId, ReaderId)>,
+    all: BTreeMap<ReaderId, Box<Reader>>,
+    by_job: BTreeSet<(JobId, ReaderId)>,
     by_request: HashMap<RunningId, ReaderId>,
     /// Readers that wait for their link to be online and to have capacity.
-    blocked: SortedSet<(AppId, ReaderId)>,
-    due: SortedSet<ReaderId>,
+    blocked: BTreeSet<(AppId, ReaderId)>,
+    due: BTreeSet<ReaderId>,
     receipts: VecDeque<Receipt>,
 }
 

@@ -1,11 +1,10 @@
 //! Chooses the outcome to evict, so that no caller can use the limits against another (specification, 15.3.12).
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
 use nacp_proto::AppId;
-
-use crate::sorted::SortedSet;
 
 /// Each [principal](super::access::principal)'s retained outcomes. `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
@@ -13,11 +12,11 @@ pub(crate) struct Shares<K> {
     count: usize,
     bytes: u64,
     /// The outcomes and bytes of each owner.
-    owners: HashMap<Option<AppId>, (SortedSet<K>, u64)>,
+    owners: HashMap<Option<AppId>, (BTreeSet<K>, u64)>,
     /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
-    by_count: SortedSet<(Reverse<usize>, K)>,
-    by_bytes: SortedSet<(Reverse<u64>, K)>,
-    by_age: SortedSet<K>,
+    by_count: BTreeSet<(Reverse<usize>, K)>,
+    by_bytes: BTreeSet<(Reverse<u64>, K)>,
+    by_age: BTreeSet<K>,
 }
 
 impl<K> Default for Shares<K> {
@@ -26,9 +25,9 @@ impl<K> Default for Shares<K> {
             count: 0,
             bytes: 0,
             owners: HashMap::new(),
-            by_count: SortedSet::new(),
-            by_bytes: SortedSet::new(),
-            by_age: SortedSet::new(),
+            by_count: BTreeSet::new(),
+            by_bytes: BTreeSet::new(),
+            by_age: BTreeSet::new(),
         }
     }
 }
@@ -81,7 +80,7 @@ impl<K: Ord + Copy> Shares<K> {
         }
     }
 
-    fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut SortedSet<K>, &mut u64)) {
+    fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut BTreeSet<K>, &mut u64)) {
         let (ids, bytes) = self.owners.entry(owner.clone()).or_default();
         let before = ids.first().copied();
         if let Some(oldest) = before {

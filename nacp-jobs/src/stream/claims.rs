@@ -4,6 +4,7 @@
 //! memory with items of which none can finish. So once memory is short, an item needs a reservation for its rest. Unlike credit,
 //! that can be taken back.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
@@ -14,7 +15,6 @@ use super::ledger::Share;
 use super::receiver::LargeItem;
 use crate::ids::StreamOwner;
 use crate::io::{Alarm, Io, Timer};
-use crate::sorted::SortedMap;
 
 /// Nothing announces that memory has been released.
 const MEMORY_POLL: Duration = Duration::from_millis(20);
@@ -28,11 +28,11 @@ const RENEWALS: u64 = 256;
 pub(super) struct Claims {
     all: HashMap<StreamOwner, Claim>,
     /// Those that wait for their own app's other items, with their sizes.
-    queued: SortedMap<Place, (StreamOwner, u64)>,
+    queued: BTreeMap<Place, (StreamOwner, u64)>,
     /// The sizes of all that have left that queue.
     admitted_bytes: u64,
     /// Those that wait for memory, oldest first.
-    waiting: SortedMap<u64, StreamOwner>,
+    waiting: BTreeMap<u64, StreamOwner>,
     reservations: Reservations,
     last_number: u64,
     alarm: Alarm,
@@ -59,7 +59,7 @@ struct Place {
 
 #[derive(Debug, Default)]
 struct Reservations {
-    all: SortedMap<StreamOwner, Reservation>,
+    all: BTreeMap<StreamOwner, Reservation>,
     /// What their items have been granted, and the rest.
     granted: Account,
     ungranted: Account,

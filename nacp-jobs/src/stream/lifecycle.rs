@@ -1,5 +1,6 @@
 //! Begins and ends streams with their jobs (specification, 17.1 and 17.5).
 
+use std::collections::BTreeSet;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -17,7 +18,6 @@ use crate::failure::Failure;
 use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::{DRAIN_CHECK, Io, Timer, after};
 use crate::mailbox::Interrupted;
-use crate::sorted::SortedSet;
 use crate::wire::{MAX_NUMBER, Opening};
 
 /// A caller that is still there should see its own timeout first. Releases up to 0.2.4 would report the response as a failure.
@@ -122,7 +122,7 @@ impl Streams {
     /// A drain does not interrupt an aborted watch again, and would wait for the ACKs of its output.
     pub(crate) fn end_aborted_watches(&mut self) {
         let all = self.entries.all.iter();
-        let aborted: SortedSet<_> = all
+        let aborted: BTreeSet<_> = all
             .filter_map(|(owner, entry)| entry.is_aborted_watch().then_some(*owner))
             .collect();
         for &owner in &aborted {

@@ -1,8 +1,9 @@
 //! The bytes that have overtaken a lost segment (specification, 17.2.3). A gap takes no memory.
 
+use std::collections::BTreeMap;
+
 use super::api::Violation;
 use super::items::join;
-use crate::sorted::SortedMap;
 
 /// A link has at most 256 segments in flight.
 const MAX_GAPS: usize = 4096;
@@ -13,7 +14,7 @@ const ROOT_COST: u64 = 384;
 #[derive(Debug, Default)]
 pub(super) struct Reorder {
     /// By their offsets. They may touch, but do not overlap.
-    pieces: SortedMap<u64, Vec<u8>>,
+    pieces: BTreeMap<u64, Vec<u8>>,
     /// The number of pieces that do not touch the one before.
     gaps: usize,
     bytes: u64,
@@ -39,7 +40,7 @@ impl Reorder {
     fn add(&mut self, offset: u64, data: &[u8]) {
         let end = offset + data.len() as u64;
         let mut next = self.pieces.remove(&end);
-        let before = self.pieces.floor_mut(&offset);
+        let before = self.pieces.range_mut(..=offset).next_back();
         let before = before.filter(|(start, piece)| end_of((start, piece)) == offset);
         self.gaps = self.gaps + usize::from(before.is_none()) - usize::from(next.is_some());
         self.bytes += data.len() as u64;

@@ -1,12 +1,11 @@
 //! The sending end of a stream: what is unsent or lost, and the credit for it (specification, 17.2.2 and 17.3).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
 use super::items::{Item, PREFIX, byte_string_head};
 use super::segment::End;
-use crate::sorted::SortedMap;
 
 /// An item of this size is queued without a copy.
 const SHARED: usize = 8 << 10;
@@ -33,7 +32,7 @@ pub(super) struct Sender {
 /// The data of undelivered segments.
 #[derive(Debug, Default)]
 struct Lost {
-    by_offset: SortedMap<u64, Bytes>,
+    by_offset: BTreeMap<u64, Bytes>,
     bytes: u64,
 }
 

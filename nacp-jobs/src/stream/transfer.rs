@@ -1,6 +1,6 @@
 //! Sends and receives the segments of all streams (specification, 17.2 and 17.4).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use nacp_link::{
     LinkChange, LinkState, Node, Refused, SegmentLimits, Settlement, Token, Undelivered,
@@ -18,7 +18,6 @@ use super::{Command, Entries, Streams};
 use crate::effect::Effect;
 use crate::ids::StreamOwner;
 use crate::io::{Io, Purpose};
-use crate::sorted::SortedSet;
 
 /// With so many cancels waiting for a link, unknown ids get no response. It is the default of `max_requests`.
 const MAX_CANCELS: usize = 16_384;
@@ -42,7 +41,7 @@ pub(super) struct Route {
     /// The largest window that a stream from the app has been widened to.
     widest: u64,
     /// The unknown ids that have yet to be cancelled.
-    cancels: SortedSet<u64>,
+    cancels: BTreeSet<u64>,
     charge: Option<Charge>,
 }
 

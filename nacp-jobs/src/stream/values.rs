@@ -2,12 +2,13 @@
 //!
 //! A value is encoded for its watch, so unlike another stream's last item it is no memory that the application would hold anyway.
 
+use std::collections::BTreeMap;
+
 use hashbrown::HashMap;
 use nacp_proto::AppId;
 
 use super::budget::{MIN_WINDOW, MemoryMax};
 use crate::ids::StreamOwner;
-use crate::sorted::SortedMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Values(HashMap<AppId, Share>);
@@ -18,7 +19,7 @@ struct Share {
     /// The size of each value that is not yet acknowledged.
     sizes: HashMap<StreamOwner, u64>,
     /// The watches that wait to send a value, by their tickets.
-    queue: SortedMap<u64, StreamOwner>,
+    queue: BTreeMap<u64, StreamOwner>,
     tickets: HashMap<StreamOwner, u64>,
     last_ticket: u64,
 }

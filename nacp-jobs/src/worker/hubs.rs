@@ -1,5 +1,6 @@
 //! The hubs that this app works for: their attempts, and their leases (specification, 16.2 and 16.3).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -11,7 +12,6 @@ use super::state::State;
 use super::table::JobTable;
 use crate::ids::JobId;
 use crate::io::{Alarm, Io, Timer};
-use crate::sorted::SortedMap;
 use crate::wire::{Held, Lease};
 
 /// The longest wait for a hub's next `NApp.lease`, which also bounds how long a departed hub is remembered.
@@ -21,7 +21,7 @@ const MIN_SILENCE: Duration = Duration::from_millis(10);
 #[derive(Debug, Default)]
 pub(super) struct Hubs {
     /// By hub and attempt key.
-    attempts: SortedMap<(AppId, Text), JobId>,
+    attempts: BTreeMap<(AppId, Text), JobId>,
     /// When to probe each hub, and at what interval.
     silence: HashMap<AppId, (Alarm, Duration)>,
     discarded_results: u64,

@@ -1,6 +1,6 @@
 //! Running handlers, and the output for which they wait on a reader (specification, 15.2).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nacp_link::{Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
@@ -13,13 +13,12 @@ use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::{Io, Purpose};
 use crate::mailbox::Interrupted;
 use crate::owner::readers::{Item, Readers, Receipt};
-use crate::sorted::{SortedMap, SortedSet};
 
 #[derive(Debug, Default)]
 pub(super) struct Runs {
-    runs: SortedMap<RunId, Run>,
+    runs: BTreeMap<RunId, Run>,
     /// Runs that wait for a reader.
-    streaming: SortedSet<RunId>,
+    streaming: BTreeSet<RunId>,
 }
 
 /// A part or a progress update, before it is numbered and offered to the readers.

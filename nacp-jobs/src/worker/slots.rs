@@ -2,6 +2,8 @@
 
 mod sharing;
 
+use std::collections::BTreeSet;
+
 use hashbrown::HashMap;
 use nacp_link::Answer;
 use nacp_proto::Text;
@@ -13,7 +15,6 @@ use crate::failure;
 use crate::ids::{HandlerId, JobId};
 use crate::io::{Io, Timer};
 use crate::owner::pool::Pool;
-use crate::sorted::SortedSet;
 use crate::stream::Streaming;
 use crate::wire::Shared;
 pub use sharing::SharedSlots;
@@ -25,7 +26,7 @@ pub(super) struct Slots {
     /// Also those that have been removed, while they have users.
     handlers: HashMap<HandlerId, Handler>,
     /// The handlers that may have a job to start, or positions to refresh.
-    changed: SortedSet<HandlerId>,
+    changed: BTreeSet<HandlerId>,
     sharing: Sharing,
 }
 

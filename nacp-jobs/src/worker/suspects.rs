@@ -1,16 +1,17 @@
 //! Finds the job that crashes the process, by running the suspects one at a time (specification, 15.4).
 
+use std::collections::BTreeSet;
+
 use super::job::Job;
 use super::state::Input;
 use crate::ids::JobId;
-use crate::sorted::SortedSet;
 
 /// A job that was running at so many crashes, without a checkpoint between them, is quarantined.
 pub(super) const MAX_STARTS: u32 = 5;
 
 /// Only the oldest may run.
 #[derive(Debug, Default)]
-pub(super) struct Suspects(SortedSet<JobId>);
+pub(super) struct Suspects(BTreeSet<JobId>);
 
 impl Suspects {
     /// Adds a suspect. Returns whether it may run now.

@@ -1,5 +1,7 @@
 //! The unfinished jobs, by id, by key and by caller.
 
+use std::collections::BTreeMap;
+
 use hashbrown::HashMap;
 use nacp_link::{Answer, JobAction, Requested, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload};
@@ -14,12 +16,11 @@ use crate::owner::admission;
 use crate::owner::index::KeyIndex;
 use crate::owner::readers::Readers;
 use crate::record::{FORMAT, Header, Unfinished};
-use crate::sorted::SortedMap;
 use crate::status::{JobInfo, JobState, is_listable};
 
 #[derive(Debug)]
 pub(super) struct JobTable {
-    jobs: SortedMap<JobId, Box<Job>>,
+    jobs: BTreeMap<JobId, Box<Job>>,
     by_key: KeyIndex,
     /// The number of unfinished keyed jobs that each caller has started.
     by_caller: HashMap<AppId, usize>,
@@ -32,7 +33,7 @@ pub(super) struct JobTable {
 impl JobTable {
     pub(super) fn new(config: &Config) -> Self {
         Self {
-            jobs: SortedMap::new(),
+            jobs: BTreeMap::new(),
             by_key: KeyIndex::default(),
             by_caller: HashMap::new(),
             last_since: 0,

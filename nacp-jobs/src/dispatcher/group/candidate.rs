@@ -1,5 +1,6 @@
 //! A worker, as one group sees it.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use hashbrown::HashMap;
@@ -7,7 +8,6 @@ use nacp_proto::Text;
 
 use crate::ids::CallId;
 use crate::io::Outstanding;
-use crate::sorted::SortedSet;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Presence {
@@ -53,7 +53,7 @@ pub(super) struct Candidate {
     /// Whether it declares the name, or did when it was last reachable.
     pub(super) offers: bool,
     pub(super) at_most: Option<u64>,
-    pub(super) assigned: SortedSet<CallId>,
+    pub(super) assigned: BTreeSet<CallId>,
     /// Slots in use. Calls with one key share a slot.
     pub(super) load: u64,
     pub(super) keys: HashMap<Text, usize>,
@@ -67,7 +67,7 @@ pub(super) struct Candidate {
     /// Whether the shared queue passes it over, until older work that is stranded has had its chance.
     pub(super) is_held: bool,
     /// The waiting calls that must go to this worker.
-    pub(super) queue: SortedSet<CallId>,
+    pub(super) queue: BTreeSet<CallId>,
     /// Whether its link has no capacity.
     pub(super) is_congested: bool,
     /// Whether it has refused work, or a lookup, and has not recovered.

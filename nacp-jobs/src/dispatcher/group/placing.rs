@@ -8,6 +8,7 @@ use super::{Context, Group, hash};
 use crate::effect::Outcome;
 use crate::failure;
 use crate::ids::CallId;
+use crate::membership::Membership;
 
 impl Group {
     /// Makes a task wait at its original place in the order. Its key is looked up again.

@@ -1,13 +1,14 @@
 //! The attempts that a hub has given up, and that may still be running.
 
+use std::collections::BTreeMap;
+
 use nacp_proto::AppId;
 
 use crate::ids::JobId;
-use crate::sorted::SortedMap;
 
 /// Each has the time until which its job waits.
 #[derive(Debug, Default)]
-pub(in crate::hub) struct Lingering(SortedMap<JobId, SortedMap<AppId, u64>>);
+pub(in crate::hub) struct Lingering(BTreeMap<JobId, BTreeMap<AppId, u64>>);
 
 impl Lingering {
     pub(in crate::hub) fn insert(&mut self, id: JobId, worker: &AppId, until: u64) {

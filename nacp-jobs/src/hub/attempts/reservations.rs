@@ -1,10 +1,11 @@
 //! The queued jobs whose first attempt is reserved, and the workers that are quick enough to need that (specification, 16.3.14).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use nacp_proto::{AppId, Payload, Text};
 
 use super::starts::Mark;
 use crate::ids::JobId;
-use crate::sorted::{SortedMap, SortedSet};
 
 /// The jobs reserved for each quick worker. One with more slots than this shares commits well enough without them.
 pub(in crate::hub) const PER_WORKER: usize = 16;
@@ -28,14 +29,14 @@ pub(in crate::hub) struct Reserved {
 #[derive(Debug, Default)]
 struct Name {
     /// Until when each worker counts as quick.
-    quick: SortedMap<AppId, u64>,
-    jobs: SortedMap<JobId, Reserved>,
+    quick: BTreeMap<AppId, u64>,
+    jobs: BTreeMap<JobId, Reserved>,
 }
 
 #[derive(Debug, Default)]
 pub(in crate::hub) struct Reservations {
-    names: SortedMap<Text, Name>,
-    changed: SortedSet<Text>,
+    names: BTreeMap<Text, Name>,
+    changed: BTreeSet<Text>,
     review_at: Option<u64>,
 }
 

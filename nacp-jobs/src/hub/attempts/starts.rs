@@ -1,9 +1,10 @@
 //! Holds each attempt until its number is committed, and keeps the attempts of one name in order.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use nacp_proto::Text;
 
 use crate::ids::JobId;
-use crate::sorted::{SortedMap, SortedSet};
 
 /// A position in the sequence of changes to the store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,9 +15,9 @@ pub(in crate::hub) struct Starts {
     issued: Mark,
     committed: Mark,
     /// What the latest attempt of each name has had to wait for.
-    latest: SortedMap<Text, Mark>,
+    latest: BTreeMap<Text, Mark>,
     /// With the attempt number.
-    waiting: SortedSet<(Mark, JobId, u32)>,
+    waiting: BTreeSet<(Mark, JobId, u32)>,
 }
 
 impl Starts {

@@ -1,6 +1,6 @@
 //! A hub's workers, and the state of their leases.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nacp_proto::{AppId, Text};
 
@@ -8,7 +8,6 @@ use crate::hub::clock::STALL;
 use crate::hub::scheduler::{Presence, Scheduler};
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Outstanding, Timer};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::RESEND_DELAY;
 
 /// The most superseded attempts remembered for plain workers, which cannot list theirs.
@@ -47,10 +46,10 @@ pub(in crate::hub) struct Worker {
     pub(super) is_delayed: bool,
     pub(in crate::hub) release: Vec<Text>,
     /// The keys in its last list that were not current.
-    pub(in crate::hub) stale: SortedSet<Text>,
-    pub(in crate::hub) attempts: SortedSet<JobId>,
+    pub(in crate::hub) stale: BTreeSet<Text>,
+    pub(in crate::hub) attempts: BTreeSet<JobId>,
     /// The attempts with a request or a signal to send.
-    pub(in crate::hub) ready: SortedSet<JobId>,
+    pub(in crate::hub) ready: BTreeSet<JobId>,
 }
 
 impl Worker {
@@ -108,8 +107,8 @@ impl Worker {
 
 #[derive(Debug, Default)]
 pub(in crate::hub) struct Workers {
-    all: SortedMap<AppId, Worker>,
-    changed: SortedSet<AppId>,
+    all: BTreeMap<AppId, Worker>,
+    changed: BTreeSet<AppId>,
     /// Worker, job name and attempt key.
     orphans: VecDeque<(AppId, Text, Text)>,
 }
@@ -147,7 +146,7 @@ impl Workers {
         self.changed.pop_first()
     }
 
-    pub(in crate::hub) fn attempts_of(&self, app: &AppId) -> SortedSet<JobId> {
+    pub(in crate::hub) fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
         let worker = self.all.get(app);
         worker
             .map(|worker| worker.attempts.clone())

@@ -3,7 +3,7 @@
 //! A job's record stays where it is in the store, and does not change while the job has a stub. So a segment only repeats what
 //! the records say, and a hub that finds it damaged loads them instead.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;
 
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
@@ -12,7 +12,6 @@ use nacp_proto::{MessageId, Payload};
 use super::segment::{CAPACITY, Member, Segment};
 use super::stub::{Stub, hash_id, hash_job_key, hash_key};
 use crate::ids::{JobId, JobKey};
-use crate::sorted::{SortedMap, SortedSet};
 
 /// Segment numbers are below this, and are used again.
 pub(in crate::hub) const SEGMENT_NUMBERS: u32 = u32::MAX / CAPACITY as u32;
@@ -75,12 +74,12 @@ pub(super) struct Archive {
     hasher: DefaultHashBuilder,
     waste: usize,
     /// The segments whose members are not as stored.
-    changed: SortedSet<u32>,
+    changed: BTreeSet<u32>,
 }
 
 impl Archive {
     /// No job may be in two of the segments.
-    pub(super) fn new(tuning: Tuning, stored: SortedMap<u32, Segment>) -> Self {
+    pub(super) fn new(tuning: Tuning, stored: BTreeMap<u32, Segment>) -> Self {
         let len = stored.values().map(Segment::len).sum();
         let mut keys = Vec::with_capacity(len);
         for (number, segment) in &stored {

@@ -1,5 +1,7 @@
 //! Moves finished jobs into the [archive](super::archive) and out of it. They stay in the indexes of stages, batches and shares.
 
+use std::collections::BTreeMap;
+
 use nacp_proto::{Payload, Text};
 
 use super::archive::{Archive, Tuning};
@@ -11,7 +13,6 @@ use crate::hub::job::state::State;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
-use crate::sorted::SortedMap;
 
 impl Catalog {
     /// Counts the outcomes of a stored segment. `expiry` gets the boot and the date at which one finished.
@@ -45,7 +46,7 @@ impl Catalog {
     pub(in crate::hub) fn restore_archive(
         &mut self,
         tuning: Tuning,
-        stored: SortedMap<u32, Segment>,
+        stored: BTreeMap<u32, Segment>,
     ) {
         self.archive = Archive::new(tuning, stored);
     }

@@ -2,7 +2,7 @@
 
 mod remembering;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_proto::Text;
 
@@ -13,7 +13,6 @@ use crate::history::JobStage;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
 use crate::set::JobSet;
-use crate::sorted::{SortedMap, SortedSet};
 pub(in crate::hub) use remembering::{Departure, Vacancy};
 
 /// The part of a batch that has one job name and one key scope, and so one set of permissions.
@@ -37,11 +36,11 @@ pub(in crate::hub) struct Members {
     /// When it ends, if it was submitted without jobs.
     expiry: Option<u64>,
     /// The stages and orders of those whose order is below their number.
-    replacements: SortedSet<(JobStage, u64)>,
+    replacements: BTreeSet<(JobStage, u64)>,
     /// And of those whose order is above it.
-    renewed: SortedSet<(JobStage, u64)>,
+    renewed: BTreeSet<(JobStage, u64)>,
     /// The orders that differ from their jobs' numbers.
-    orders: SortedMap<JobId, u64>,
+    orders: BTreeMap<JobId, u64>,
 }
 
 /// In the order of [`JobStage::ALL`].
@@ -69,24 +68,24 @@ pub(in crate::hub) enum BatchEvent {
 pub(in crate::hub) struct Batches {
     groups: BTreeMap<Group, Members>,
     /// By job name, so that the batches of one name hide none of another.
-    by_age: SortedMap<(Text, u64), Group>,
+    by_age: BTreeMap<(Text, u64), Group>,
     last_age: u64,
     /// The unfinished jobs that wait, by their order. Only the first is ever looked at, so the others cost nothing.
-    waiting: SortedMap<Scoped, SortedSet<(u64, JobId)>>,
+    waiting: BTreeMap<Scoped, BTreeSet<(u64, JobId)>>,
     /// The jobs whose wait has ended. One that fails stays here until that is committed.
-    released: SortedSet<(Scoped, JobId)>,
+    released: BTreeSet<(Scoped, JobId)>,
     /// How many jobs wait, or would after a retry.
-    dependents: SortedMap<Scoped, u64>,
-    changed: SortedSet<Scoped>,
+    dependents: BTreeMap<Scoped, u64>,
+    changed: BTreeSet<Scoped>,
     /// The jobs lost since the start, and the keys that are remembered.
     losses: u64,
     keys: usize,
     /// The existing jobs that have joined a batch with losses, until that is committed.
-    joining: SortedSet<(JobId, Text)>,
+    joining: BTreeSet<(JobId, Text)>,
     /// Those whose losses are not as stored.
-    unsaved: SortedSet<Group>,
+    unsaved: BTreeSet<Group>,
     /// Those submitted without jobs, by their expiry.
-    empty: SortedSet<(u64, Group)>,
+    empty: BTreeSet<(u64, Group)>,
 }
 
 impl Members {
@@ -278,11 +277,7 @@ impl Batches {
     /// Returns what the changes so far have led to. A job that it returns no longer counts as waiting.
     pub(in crate::hub) fn poll(&mut self) -> Option<BatchEvent> {
         while let Some(scoped) = self.changed.pop_first() {
-            let first = self
-                .waiting
-                .get(&scoped)
-                .and_then(SortedSet::first)
-                .copied();
+            let first = self.waiting.get(&scoped).and_then(BTreeSet::first).copied();
             let event = match first {
                 Some(job) => self.release(&scoped, job).inspect(|_| {
                     self.changed.insert(scoped);

@@ -1,13 +1,14 @@
 //! The latest submission date up to each job, at which a search for recent jobs can stop.
 
+use std::collections::BTreeMap;
+
 use crate::ids::JobId;
-use crate::sorted::SortedMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Dates {
     latest: u64,
     /// By the first job after the clock was set back: the date that it had reached, and how many jobs lie behind that.
-    setbacks: SortedMap<JobId, (u64, usize)>,
+    setbacks: BTreeMap<JobId, (u64, usize)>,
 }
 
 impl Dates {
@@ -25,7 +26,7 @@ impl Dates {
     }
 
     pub(super) fn remove(&mut self, id: JobId, date: u64) {
-        if let Some((&first, (latest, jobs))) = self.setbacks.floor_mut(&id)
+        if let Some((&first, (latest, jobs))) = self.setbacks.range_mut(..=id).next_back()
             && date < *latest
         {
             *jobs -= 1;
@@ -58,6 +59,6 @@ mod tests {
             assert_eq!(Vec::from_iter(latest), [50, 50, 50, 60, 60, 70][removed..]);
             dates.remove(id, date);
         }
-        assert_eq!(dates.setbacks, SortedMap::new());
+        assert_eq!(dates.setbacks, BTreeMap::new());
     }
 }

@@ -3,13 +3,12 @@
 //! What is stored errs towards a loss: a job counts as soon as it leaves, and stops counting only once it is committed as a
 //! member again. So a full store can be given these counts ahead of all other changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::history::JobStage;
 use crate::record::is_default;
-use crate::sorted::SortedSet;
 
 /// The most keys remembered of lost successes, and of other lost jobs. Each commit that changes them stores them all.
 const MAX_KEYS: usize = 4096;
@@ -31,14 +30,14 @@ pub(in crate::hub) struct Losses {
     unsuccessful: u64,
     /// The lowest [order](crate::hub::job::record::Record::order) of those.
     first_unsuccessful: Option<u64>,
-    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    successes: SortedSet<u64>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    successes: BTreeSet<u64>,
     /// Each with its order. One stays until its key has succeeded, since an older job does not wait for the one that returns.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     failures: BTreeMap<u64, u64>,
     /// The failures whose keys are in the batch again.
     #[serde(skip)]
-    returned: SortedSet<u64>,
+    returned: BTreeSet<u64>,
     /// Set if it was submitted without jobs. Release 0.2.3 forgets such a batch.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(in crate::hub) empty: Option<Empty>,

@@ -7,6 +7,7 @@
 //! members: | one bit for each stub (128) | checksum (8) |
 //! ```
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 
 use hashbrown::HashMap;
@@ -18,7 +19,6 @@ use crate::history::AttemptEnd;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
 use crate::record::Verdict;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::wire::encode;
 
 pub(super) const CAPACITY: usize = 1024;
@@ -49,7 +49,7 @@ struct Tables {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::hub) struct PastAttempts {
     /// Each worker and job name that has had a success.
-    pub(in crate::hub) successes: SortedSet<(AppId, Text)>,
+    pub(in crate::hub) successes: BTreeSet<(AppId, Text)>,
     /// The job number, the worker and the key of each attempt that may still be running.
     pub(in crate::hub) orphans: Vec<(u64, AppId, Text)>,
 }
@@ -262,7 +262,7 @@ impl<T: Eq + Hash> Interner<T> {
 
     fn into_values(self) -> Vec<T> {
         let by_index = self.0.into_iter().map(|(value, index)| (index, value));
-        SortedMap::from_iter(by_index).into_values().collect()
+        BTreeMap::from_iter(by_index).into_values().collect()
     }
 }
 

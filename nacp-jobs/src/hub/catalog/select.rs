@@ -1,6 +1,7 @@
 //! Selections and pages of a hub's jobs. Each takes bounded time, however many jobs there are.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use nacp_proto::AppId;
@@ -10,7 +11,6 @@ use super::{Catalog, Job, Lookup, Outline, Unread};
 use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
 use crate::set::JobSet;
-use crate::sorted::SortedSet;
 
 const DEFAULT_PAGE: usize = 100;
 pub(in crate::hub) const MAX_PAGE: usize = 1000;
@@ -63,7 +63,7 @@ impl Catalog {
         let is_wanted = move |name: &str, stage| {
             query.name.as_ref().is_none_or(|wanted| wanted == name) && stages[stage as usize]
         };
-        let (mut few, mut sets) = (SortedSet::new(), Vec::new());
+        let (mut few, mut sets) = (BTreeSet::new(), Vec::new());
         if let Some(id) = &query.id {
             few.extend(self.find_unarchived(id));
             few.extend(self.archive.with_id(id));

@@ -1,6 +1,6 @@
 //! Keeps the tasks that wait for archived records, and fetches those.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use nacp_link::RunningId;
 use nacp_proto::{AppId, Signal};
@@ -11,7 +11,6 @@ use crate::ids::JobId;
 use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
-use crate::sorted::SortedMap;
 
 impl Ledger {
     /// Returns whether an app's next request would overtake an earlier one.
@@ -49,7 +48,7 @@ impl Ledger {
         self.deferred.lane(lane.clone()).push_front(waiting);
     }
 
-    pub(in crate::hub) fn take_lanes(&mut self) -> SortedMap<Lane, VecDeque<Waiting>> {
+    pub(in crate::hub) fn take_lanes(&mut self) -> BTreeMap<Lane, VecDeque<Waiting>> {
         self.deferred.take_all()
     }
 

@@ -1,5 +1,6 @@
 //! Builds the ledger from a store.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Ledger;
@@ -15,7 +16,6 @@ use crate::hub::storage::format::{self, Meta};
 use crate::hub::storage::load::HubIndex;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::sorted::SortedMap;
 
 impl Ledger {
     /// Takes what describes the store from `index`. The `jobs` must then be [restored](Self::restore).
@@ -136,7 +136,7 @@ impl Ledger {
     pub(in crate::hub) fn restore_archive(
         &mut self,
         tuning: Tuning,
-        segments: SortedMap<u32, Segment>,
+        segments: BTreeMap<u32, Segment>,
     ) {
         self.catalog.restore_archive(tuning, segments);
     }

@@ -1,5 +1,7 @@
 //! Finds workers, and checks that they are alive (specification, 16.2).
 
+use std::collections::BTreeSet;
+
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::{AppId, Text};
 
@@ -14,7 +16,6 @@ use crate::hub::scheduler::Presence;
 use crate::hub::storage::format::job_of_attempt;
 use crate::ids::{JobId, is_key};
 use crate::io::{HubPurpose, Io, Purpose, result_of};
-use crate::sorted::SortedSet;
 use crate::wire::{self, Held, Lease, Leased};
 
 /// The slots of a worker that declares no limit, and the most of any worker.
@@ -252,13 +253,13 @@ impl Placement {
         ledger: &Ledger,
         app: &AppId,
         mut held: Vec<Held>,
-    ) -> (Vec<Text>, SortedSet<JobId>) {
+    ) -> (Vec<Text>, BTreeSet<JobId>) {
         held.retain(|held| is_key(&held.key) && self.attempts.find(app, &held.key).is_none());
         held.truncate(MAX_RELEASED);
         let is_store_working = ledger.store().error().is_none();
         let worker = self.attempts.workers.change_or_insert(app);
         worker.is_synced = true;
-        let (mut names, mut keys, mut jobs) = (Vec::new(), Vec::new(), SortedSet::new());
+        let (mut names, mut keys, mut jobs) = (Vec::new(), Vec::new(), BTreeSet::new());
         let released = std::mem::take(&mut worker.stale);
         for Held {
             name,

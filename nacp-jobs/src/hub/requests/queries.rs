@@ -1,5 +1,6 @@
 //! Lists and describes a hub's jobs, queues and batches, and changes nothing (specification, 16.4).
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use nacp_link::{Answer, JobAction, RunningId};
@@ -18,7 +19,6 @@ use crate::hub::schedules::Schedules;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
-use crate::sorted::SortedMap;
 use crate::status::JobInfo;
 use crate::wire::{self, Holding, Locate, Located};
 
@@ -188,7 +188,7 @@ pub(super) fn batch_infos(
         .catalog()
         .names()
         .filter(|name| batch.is_none() && may_list(io, app, name));
-    let (mut infos, mut positions) = (Vec::<BatchInfo>::new(), SortedMap::new());
+    let (mut infos, mut positions) = (Vec::<BatchInfo>::new(), BTreeMap::new());
     for (group, members) in named.chain(index.newest(names).take(MAX_SCANNED)) {
         let position = *positions
             .entry((&group.batch, &group.name))

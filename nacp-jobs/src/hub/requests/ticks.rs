@@ -1,5 +1,7 @@
 //! Makes the jobs of a hub's schedules (specification, 16.7.9).
 
+use std::collections::BTreeMap;
+
 use nacp_link::Answer;
 use nacp_proto::Text;
 
@@ -16,7 +18,6 @@ use crate::hub::schedules::{Cursor, Entry, Schedules};
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::schedule::{HubSchedule, ScheduleError, tick_key};
-use crate::sorted::SortedMap;
 
 pub(in crate::hub) fn unknown(id: &str) -> Answer {
     failure::not_found(format!("the hub has no schedule `{id:.128}`"))
@@ -99,7 +100,7 @@ pub(in crate::hub) fn load_schedules(
     io: &Io,
     ledger: &mut Ledger,
     schedules: &mut Schedules,
-    stored: SortedMap<String, Cursor>,
+    stored: BTreeMap<String, Cursor>,
 ) {
     let now = ledger.clock().certain_date(io.now);
     for (id, cursor) in schedules.load(&ledger.config().schedules, stored, now) {

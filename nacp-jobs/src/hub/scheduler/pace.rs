@@ -3,11 +3,12 @@
 //! A limiter is the time of its last start, so a changed rate applies to it at once. Times are microseconds since the hub's
 //! start, and negative for a start under an earlier hub.
 
+use std::collections::BTreeSet;
+
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
 use crate::rate::Rate;
-use crate::sorted::SortedSet;
 
 /// Timers fire a little late, which would cost a faster rate much of its speed. It makes up for so much lateness.
 const FAST_INTERVAL: i64 = 20_000;
@@ -24,7 +25,7 @@ pub(super) struct Pace {
     last: Option<(i64, bool)>,
     /// The keys that must wait.
     keys: HashMap<Text, i64>,
-    by_age: SortedSet<(i64, Text)>,
+    by_age: BTreeSet<(i64, Text)>,
     /// The starts that wait for their commit, and since when none has had one.
     uncommitted: u64,
     stalled_since: i64,

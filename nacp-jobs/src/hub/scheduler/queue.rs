@@ -5,6 +5,7 @@
 //! attempt, do not wait for a turn: a key can be in thousands of lanes, and no start may have to rank them all again.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -13,7 +14,6 @@ use nacp_proto::{AppId, Text};
 use super::pace::Pace;
 use crate::hub::config::HubJob;
 use crate::ids::JobId;
-use crate::sorted::{SortedMap, SortedSet};
 
 /// Where a job may start.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,13 +21,13 @@ pub(in crate::hub) struct Needs {
     pub(in crate::hub) is_suspect: bool,
     /// Whether it is a suspect whose next loss is its last.
     pub(in crate::hub) is_solitary: bool,
-    pub(in crate::hub) failed_on: SortedSet<AppId>,
+    pub(in crate::hub) failed_on: BTreeSet<AppId>,
 }
 
 static NO_NEEDS: Needs = Needs {
     is_suspect: false,
     is_solitary: false,
-    failed_on: SortedSet::new(),
+    failed_on: BTreeSet::new(),
 };
 
 /// What decides a queued job's place.
@@ -94,9 +94,9 @@ pub(super) struct Queue {
     limit: Option<u32>,
     limit_per_key: Option<u32>,
     running: u32,
-    entries: SortedSet<Entry>,
+    entries: BTreeSet<Entry>,
     /// The lanes of the queued jobs that have needs.
-    lanes: SortedMap<JobId, Arc<Needs>>,
+    lanes: BTreeMap<JobId, Arc<Needs>>,
     keys: HashMap<Option<Text>, Key>,
     turns: u64,
     ready: Ready,
@@ -106,9 +106,9 @@ pub(super) struct Queue {
 /// The jobs that compete for a slot.
 #[derive(Debug, Default)]
 struct Ready {
-    lanes: SortedMap<Lane, SortedSet<Rank>>,
+    lanes: BTreeMap<Lane, BTreeSet<Rank>>,
     /// The first of each lane, by whether it is solitary.
-    heads: SortedMap<(Reverse<bool>, Rank), Lane>,
+    heads: BTreeMap<(Reverse<bool>, Rank), Lane>,
 }
 
 impl Ready {
@@ -223,7 +223,7 @@ impl Queue {
         key_of: impl Fn(JobId) -> Option<Text>,
     ) -> Vec<JobId> {
         let firsts = self.ready.lanes.get(&None).into_iter().flatten();
-        let mut ranks: SortedMap<Rank, u64> = firsts
+        let mut ranks: BTreeMap<Rank, u64> = firsts
             .take(count)
             .filter_map(|rank| Some((*rank, self.keys.get(&key_of(rank.2))?.number)))
             .collect();
@@ -410,7 +410,7 @@ mod tests {
         queue.set_limits(None, Some(1));
         for (id, key) in (0..200).zip([None, key.clone()].iter().cycle()) {
             let needs = Needs {
-                failed_on: SortedSet::from_iter([AppId::new(format!("worker/{id}")).unwrap()]),
+                failed_on: BTreeSet::from_iter([AppId::new(format!("worker/{id}")).unwrap()]),
                 ..Needs::default()
             };
             let (id, key) = (JobId(id), key.clone());

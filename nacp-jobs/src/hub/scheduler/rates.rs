@@ -1,12 +1,11 @@
 //! The limiters of all names: when they expire, and what the store is to hold of them. Times are milliseconds.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use nacp_proto::Text;
 
 use super::Scheduler;
 use super::pace::Pace;
-use crate::sorted::SortedSet;
 
 /// A job name, and a concurrency key unless the rate is that of the whole name.
 pub(in crate::hub) type Limiter = (Text, Option<Text>);
@@ -16,7 +15,7 @@ const MAX_AGE: u64 = 400 * 86_400_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Rates {
-    expiries: SortedSet<(u64, Text)>,
+    expiries: BTreeSet<(u64, Text)>,
     /// Each with the microsecond of its last start, or `None` once it has expired.
     changes: VecDeque<(Limiter, Option<i64>)>,
 }

@@ -1,5 +1,6 @@
 //! The segments of a store that is being loaded, and the records that they make unnecessary to read.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use nacp_proto::Payload;
@@ -8,16 +9,15 @@ use super::keys::{Location, MOVED_RECORDS, RECORDS, VALUES};
 use crate::hub::catalog::{SEGMENT_NUMBERS, Segment};
 use crate::ids::JobId;
 use crate::set::JobSet;
-use crate::sorted::SortedMap;
 
 /// Reading fewer records costs less than another scan.
 const MIN_SKIPPED: u64 = 128;
 
 #[derive(Debug, Default)]
 pub(in crate::hub) struct Archived {
-    pub(in crate::hub) segments: SortedMap<u32, Segment>,
+    pub(in crate::hub) segments: BTreeMap<u32, Segment>,
     /// The members of the segments whose stubs have not been added. At the end, these are the damaged ones.
-    incomplete: SortedMap<u32, Option<Payload>>,
+    incomplete: BTreeMap<u32, Option<Payload>>,
     /// The jobs whose record is under their number, and the others.
     in_place: JobSet,
     moved: JobSet,

@@ -4,6 +4,7 @@
 //! and a paused queue need format 3. A dependency, a schedule's pause or extra job, a rate and a batch's losses need format 4.
 //! A segment of finished jobs needs format 5, and the placeholder of an empty batch format 6.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use nacp_link::Answer;
@@ -14,7 +15,6 @@ use crate::failure::Failure;
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
 use crate::log::Log;
-use crate::sorted::SortedSet;
 use crate::uptime::Ledger;
 
 pub(super) const FORMAT: u32 = 6;
@@ -66,8 +66,8 @@ pub(in crate::hub) struct Meta {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::hub) seen: Option<u64>,
     /// The names whose queues are paused.
-    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    pub(in crate::hub) paused: SortedSet<Text>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(in crate::hub) paused: BTreeSet<Text>,
 }
 
 impl Meta {
@@ -80,7 +80,7 @@ impl Meta {
             owner: None,
             uptime: None,
             seen: None,
-            paused: SortedSet::new(),
+            paused: BTreeSet::new(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Loads a hub's records page by page.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use nacp_proto::{AppId, Payload};
@@ -16,7 +17,6 @@ use crate::hub::config::HubConfig;
 use crate::hub::scheduler::Limiter;
 use crate::hub::schedules::Cursor;
 use crate::ids::JobId;
-use crate::sorted::SortedMap;
 
 /// The segments loaded with one scan.
 const SEGMENTS_PER_SCAN: usize = 32;
@@ -54,7 +54,7 @@ pub struct HubIndex {
     pub(in crate::hub) archived: Archived,
     pub(in crate::hub) tuning: Tuning,
     pub(in crate::hub) relocation: Relocation,
-    pub(in crate::hub) cursors: SortedMap<String, Cursor>,
+    pub(in crate::hub) cursors: BTreeMap<String, Cursor>,
     pub(in crate::hub) losses: Vec<(Group, Losses)>,
     /// The date of each limiter's last start.
     pub(in crate::hub) paces: Vec<(Limiter, u64)>,

@@ -3,7 +3,7 @@
 //! Between two tries of that write is a round of smaller ones. A full store takes only writes that delete, and otherwise store
 //! a few bytes. That is enough to count a job as lost while deleting it, so that no crash makes its batch look complete.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use super::keys::{Location, MAX_CHUNKS, MEMBERS, chunk_key, losses_key};
 use crate::effect::Change;
@@ -11,7 +11,6 @@ use crate::hub::catalog::{Group, Losses};
 use crate::hub::job::record::Field;
 use crate::ids::JobId;
 use crate::journal::Journal;
-use crate::sorted::SortedSet;
 use crate::wire::encode;
 
 /// The most expired and evicted jobs in one write.
@@ -47,7 +46,7 @@ pub(super) struct Purge {
     /// Whether the last write of deletions has succeeded, and the store has not recovered since.
     has_deleted: bool,
     /// The entries of losses that have been stored without their keys.
-    abridged: SortedSet<Vec<u8>>,
+    abridged: BTreeSet<Vec<u8>>,
 }
 
 impl Purge {
@@ -99,9 +98,9 @@ impl Purge {
             .pending(MEMBERS)
             .map(|key| (key.clone(), None))
             .collect();
-        let ids: SortedSet<_> = jobs.clone().map(|(location, _)| location.job).collect();
+        let ids: BTreeSet<_> = jobs.clone().map(|(location, _)| location.job).collect();
         let departures = self.departures.iter().filter(|(id, _)| ids.contains(id));
-        let mut groups: SortedSet<_> = departures.map(|(_, group)| group).collect();
+        let mut groups: BTreeSet<_> = departures.map(|(_, group)| group).collect();
         groups.extend(jobs.clone().flat_map(|(_, groups)| groups));
         for key in groups.into_iter().map(losses_key) {
             if let Some(Some(value)) = journal.uncommitted(&key)

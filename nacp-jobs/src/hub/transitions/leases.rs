@@ -1,5 +1,7 @@
 //! What a worker's arrival, silence and list of attempts mean for its jobs (specification, 16.2).
 
+use std::collections::BTreeSet;
+
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::AppId;
 
@@ -14,7 +16,6 @@ use crate::hub::placement::{Listing, Placement};
 use crate::hub::timers::Timers;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::sorted::SortedSet;
 use crate::wire::Held;
 
 pub(in crate::hub) fn handle_member(
@@ -148,7 +149,7 @@ fn reconcile(
     callers: &mut Callers,
     app: &AppId,
     held: Vec<Held>,
-) -> SortedSet<JobId> {
+) -> BTreeSet<JobId> {
     for held in &held {
         unconfirmed::confirm_attempt(io, ledger, placement, callers, app, &held.key);
     }

@@ -1,5 +1,7 @@
 //! Holds a job back while a reachable worker is still stopping an attempt of it (specification, 16.3.12).
 
+use std::collections::BTreeSet;
+
 use nacp_proto::AppId;
 
 use super::lifecycle;
@@ -9,7 +11,6 @@ use crate::hub::ledger::Ledger;
 use crate::hub::placement::Placement;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::sorted::SortedSet;
 
 /// Replaces the jobs of which a worker runs a superseded attempt.
 pub(super) fn set_lingering(
@@ -18,7 +19,7 @@ pub(super) fn set_lingering(
     placement: &mut Placement,
     callers: &mut Callers,
     worker: &AppId,
-    jobs: &SortedSet<JobId>,
+    jobs: &BTreeSet<JobId>,
 ) {
     end_lingering(io, ledger, placement, callers, worker, &|id| {
         !jobs.contains(&id)

@@ -1,5 +1,7 @@
 //! Adds stored jobs: at the start, and when a record contradicts its segment (specification, 16.1.7).
 
+use std::collections::BTreeMap;
+
 use nacp_proto::Payload;
 
 use crate::hub::catalog::{Job, Segment};
@@ -8,7 +10,6 @@ use crate::hub::ledger::Ledger;
 use crate::hub::placement::Placement;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::sorted::SortedMap;
 
 /// Adds the stored jobs in the order of their numbers, which is also that of their batches.
 pub(in crate::hub) fn restore_all(
@@ -16,7 +17,7 @@ pub(in crate::hub) fn restore_all(
     ledger: &mut Ledger,
     placement: &mut Placement,
     whole: Vec<(JobId, Box<Job>)>,
-    segments: &mut SortedMap<u32, Segment>,
+    segments: &mut BTreeMap<u32, Segment>,
 ) {
     let now = ledger.now(io);
     let mut orphans = Vec::new();

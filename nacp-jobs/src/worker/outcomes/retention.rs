@@ -1,6 +1,6 @@
 //! The outcomes of finished keyed jobs, within limits that no caller can use against another.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use hashbrown::HashSet;
@@ -15,7 +15,6 @@ use crate::owner::keyed::Keyed;
 use crate::owner::readers::Ending;
 use crate::owner::shares::Shares;
 use crate::record::{Finished, SubmissionId, Verdict};
-use crate::sorted::SortedMap;
 
 /// Submissions remembered after their outcomes have been discarded.
 const TOMBSTONES: usize = 16_384;
@@ -68,7 +67,7 @@ impl Retained {
 
 #[derive(Debug, Default)]
 pub(super) struct Retention {
-    outcomes: SortedMap<JobId, Box<Retained>>,
+    outcomes: BTreeMap<JobId, Box<Retained>>,
     by_key: KeyIndex,
     shares: Shares<JobId>,
     tombstones: HashSet<SubmissionId>,

@@ -1,9 +1,10 @@
 //! Slots that several handlers share (specification, 16.2.8).
 
+use std::collections::BTreeMap;
+
 use nacp_proto::Text;
 
 use crate::ids::HandlerId;
-use crate::sorted::SortedMap;
 use crate::wire::Shared;
 
 /// A limit on the jobs that several handlers run together, from [`Endpoint::shared_slots`](crate::Endpoint::shared_slots).
@@ -15,7 +16,7 @@ pub struct SharedSlots {
 
 /// The shared slots and the name of each handler that has a pool. One that has been removed may still use them.
 #[derive(Debug, Default)]
-pub(super) struct Sharing(SortedMap<HandlerId, (SharedSlots, Text)>);
+pub(super) struct Sharing(BTreeMap<HandlerId, (SharedSlots, Text)>);
 
 impl Sharing {
     pub(super) fn insert(&mut self, handler: HandlerId, slots: SharedSlots, name: Text) {
@@ -34,7 +35,7 @@ impl Sharing {
 
     /// Describes the shared slots to a hub.
     pub(super) fn describe(&self) -> Vec<Shared> {
-        let mut groups = SortedMap::<_, Vec<Text>>::new();
+        let mut groups = BTreeMap::<_, Vec<Text>>::new();
         for (slots, name) in self.0.values() {
             groups.entry(slots).or_default().push(name.clone());
         }
