@@ -3,9 +3,9 @@
 use crate::cycles::origin;
 use crate::source::Crate;
 
-/// Returns the modules below `hub` that name `Hub`.
+/// Returns the modules below `hub` that name `Hub`, other than the three that hold its methods.
 pub(crate) fn of_hub(source: &Crate) -> Vec<String> {
-    naming(source, "hub", "Hub", &[])
+    naming(source, "hub", "Hub", &["inputs", "requests", "transitions"])
 }
 
 /// Returns the modules below `worker` that name `Worker`, other than the two that continue its routing.
@@ -69,7 +69,10 @@ fn a_part_may_not_name_its_owner_by_any_path() {
             pub struct Hub;
             mod catalog { mod ids { use crate::hub::Hub; } }
             mod timers { fn f() { Timer::Hub(1); } }
-            mod requests { use super::*; fn f(hub: &Hub) {} }
+            mod inputs { impl super::Hub {} }
+            mod requests { mod control { impl crate::hub::Hub {} } }
+            mod transitions { impl super::Hub {} }
+            mod ledger { use super::*; fn f(hub: &Hub) {} }
             mod storage { impl super::Hub {} }
         }
         mod worker {
@@ -80,7 +83,7 @@ fn a_part_may_not_name_its_owner_by_any_path() {
     );
     assert_eq!(
         of_hub(&source),
-        ["hub::catalog::ids", "hub::requests", "hub::storage"]
+        ["hub::catalog::ids", "hub::ledger", "hub::storage"]
     );
     assert_eq!(of_worker(&source), ["worker::slots"]);
 }

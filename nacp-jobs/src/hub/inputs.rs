@@ -1,16 +1,21 @@
-//! What an endpoint needs of its hub.
+//! What an endpoint needs of its hub, and where each of its inputs goes.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-use nacp_link::{Answer, Event, Requested, Settlement};
-use nacp_proto::{AppId, Headers, Payload, Signal};
+use nacp_link::{Answer, Event, Requested, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 
+use super::Hub;
 use super::config::{HubConfig, HubConfigError};
+use super::ledger::DEADLINE_BATCH;
+use super::requests::{Call, Command};
+use super::storage::format;
 use crate::directory::Directory;
 use crate::history::QueueInfo;
-use crate::io::{HubPurpose, HubTimer, Io};
+use crate::ids::JobId;
+use crate::io::{HubPurpose, HubTimer, Io, Purpose};
 use crate::owner::controls::Operator;
 use crate::schedule::{HubSchedule, ScheduleError};
 use crate::status::JobInfo;
@@ -93,4 +98,279 @@ pub(crate) trait HubInputs: Debug + Send + Sync {
 
     /// Does the work that the inputs since the last call have made possible.
     fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>);
+}
+
+impl HubInputs for Hub {
+    fn owns(&self, name: &str) -> bool {
+        self.ledger.catalog().has_name(name)
+    }
+
+    fn store_error(&self) -> Option<&str> {
+        self.ledger.store().any_error()
+    }
+
+    fn is_finishing(&self) -> bool {
+        self.ledger.is_closed() && self.ledger.store().is_busy()
+    }
+
+    fn delays_drain(&self, io: &Io) -> bool {
+        self.callers.readers.delays_drain(io)
+    }
+
+    fn list(&self, io: &Io, app: &AppId, jobs: &mut Vec<JobInfo>) {
+        jobs.extend(self.list_jobs(io, app));
+        jobs.sort_by_key(|job| std::cmp::Reverse(job.age_ms));
+    }
+
+    fn queues(&self, now: Instant) -> Vec<QueueInfo> {
+        self.describe_queues(now)
+    }
+
+    fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
+        self.ledger.set_wall_clock(now, unix);
+    }
+
+    fn reconfigure(&mut self, io: &mut Io, config: HubConfig) -> Result<(), HubConfigError> {
+        if self.ledger.is_closed() {
+            return Err(HubConfigError::NotRunning);
+        }
+        self.ledger.config().check_change(&config)?;
+        let attempts = self.placement.attempts().iter();
+        let timeouts: Vec<_> = attempts
+            .map(|(id, _)| (id, self.ledger.timeout_of(id)))
+            .collect();
+        self.ledger.set_config(config);
+        self.placement.set_policies(&self.ledger.config().jobs);
+        for (id, before) in timeouts {
+            self.change_timeout(io, id, before);
+        }
+        self.reload_schedules(io);
+        self.ledger.trim(io);
+        self.serve_names(io);
+        Ok(())
+    }
+
+    fn set_schedules(&mut self, io: &Io, schedules: Vec<HubSchedule>) -> Result<(), ScheduleError> {
+        self.ledger.config().check_schedules(&schedules)?;
+        if !self.ledger.is_closed() {
+            self.ledger.set_schedules(schedules);
+            self.reload_schedules(io);
+        }
+        Ok(())
+    }
+
+    fn revise_rights(&mut self, io: &mut Io) {
+        self.callers.revise_rights(io, &self.ledger)
+    }
+
+    fn close(&mut self, io: &mut Io) {
+        if self.ledger.close() {
+            self.save_run_time(io);
+        }
+        for id in self.placement.attempts().reservations.jobs() {
+            self.withdraw_reservation(id);
+        }
+        io.close_loopback();
+        self.callers.complete_all_controls(io, &self.ledger);
+        self.abandon_store(io);
+    }
+
+    fn serve(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        ability: &str,
+        argument: (&Payload, Option<&Headers>),
+        operator: Operator,
+    ) {
+        let call = Call {
+            app,
+            ability,
+            argument,
+        };
+        self.handle_call(io, call, operator);
+    }
+
+    fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
+        self.handle_locate(io, request, locate)
+    }
+
+    fn control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        (control, signal): (&Control, &Signal),
+        operator: &Operator,
+        is_local: &dyn Fn(&Io) -> bool,
+    ) -> bool {
+        let command = Command {
+            app,
+            control,
+            signal,
+            operator,
+        };
+        if self.ledger.is_behind(app) && !is_local(io) {
+            self.defer_control(io, command);
+        } else if let Some(id) = self.callers.find_unfinished(io, &self.ledger, app, control) {
+            self.serve_control(io, id, command);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    fn handle_report(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
+        self.serve_report(io, request)
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the hub needs no other events"
+    )]
+    fn intercept(&mut self, io: &mut Io, event: &Event) -> bool {
+        match event {
+            Event::Request(request) if request.kind == RequestKind::Event => {
+                return self.handle_job_request(io, request);
+            }
+            Event::Signal {
+                running,
+                from,
+                signal,
+            } => return self.handle_signal(io, running, from, signal),
+            Event::Cancelled { running, reason } => return self.handle_cancelled(running, *reason),
+            Event::Abandoned { running, .. } => return self.handle_abandoned(io, running),
+            Event::Process { token, payload, .. } => {
+                return attempt_of(io, *token)
+                    .map(|id| self.handle_progress(io, id, payload))
+                    .is_some();
+            }
+            Event::Told {
+                running,
+                token,
+                what,
+                payload,
+            } => {
+                return attempt_of(io, *token)
+                    .map(|id| self.handle_told(io, id, *what, payload, running))
+                    .is_some();
+            }
+            // The worker's readers share these purposes. Each side ignores the other's ids.
+            Event::Settled { token, settlement } => {
+                let readers = &mut self.callers.readers;
+                match io.purpose(*token) {
+                    Some(&Purpose::Status(id)) => readers.handle_status_settled(io, id, settlement),
+                    Some(&Purpose::Item(id)) => readers.handle_item_settled(io, id, settlement),
+                    _ => {}
+                }
+            }
+            Event::Link(change) if !self.ledger.is_closed() => self.handle_link(io, change),
+            Event::Terminated => self.close(io),
+            _ => {}
+        }
+        false
+    }
+
+    fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        purpose: HubPurpose,
+        settlement: Settlement,
+        was_sent: bool,
+    ) {
+        if self.ledger.is_closed() || settlement.undelivered() == Some(Undelivered::Terminated) {
+            return;
+        }
+        match purpose {
+            HubPurpose::Attempt(id) => self.handle_attempt_settled(io, id, settlement, was_sent),
+            HubPurpose::Lease(ref app, is_listed) => {
+                self.handle_lease_settled(io, app, is_listed, &settlement)
+            }
+            HubPurpose::Signal(id) if settlement != Settlement::Delivered => {
+                self.placement.handle_signal_lost(io, &self.ledger, id)
+            }
+            HubPurpose::Reported(id) if settlement == Settlement::Delivered => {
+                self.ledger.handle_reported(id)
+            }
+            HubPurpose::Stop(orphan) if settlement.undelivered().is_some() => {
+                let (worker, name, key) = *orphan;
+                self.placement.add_orphan(worker, name, key);
+            }
+            HubPurpose::Stop(orphan) => {
+                let (worker, _, key) = *orphan;
+                let has_stopped = |id| format::job_of_attempt(&key) == Some(id);
+                self.end_lingering(io, &worker, &has_stopped);
+            }
+            HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
+        }
+    }
+
+    fn handle_room(&mut self, io: &mut Io, app: &AppId) {
+        self.callers.readers.unblock(io, app);
+        self.placement.handle_room(app);
+    }
+
+    fn fire(&mut self, io: &mut Io, directory: &Directory, timer: HubTimer) {
+        if self.ledger.is_closed() {
+            return;
+        }
+        self.excuse_stall(io);
+        match timer {
+            HubTimer::Tick => self.handle_lease_tick(io, directory),
+            HubTimer::Uptime => self.ledger.save_uptime(io),
+            HubTimer::Deadline => {
+                self.handle_due_schedules(io);
+                self.handle_deadlines(io);
+            }
+            HubTimer::Worker(app) => self.placement.end_delay(&app),
+            HubTimer::Positions(name) => self.ledger.unthrottle(name),
+            HubTimer::Control(id) => self.callers.complete_controls(io, &self.ledger, id),
+            HubTimer::WriteRetry => self.ledger.retry_write(),
+            HubTimer::ReadRetry => self.ledger.retry_read(),
+        }
+    }
+
+    fn handle_checked(&mut self, result: Result<(), &str>) {
+        self.ledger.handle_checked(result);
+    }
+
+    fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
+        let commits = self.ledger.handle_written(io, result);
+        self.excuse_store_failure(io);
+        for commit in commits {
+            self.complete_commit(io, commit);
+        }
+        for id in self.ledger.store().blocking_jobs() {
+            self.discard_oversized(io, id);
+        }
+        self.abandon_store(io);
+    }
+
+    fn handle_read(&mut self, io: &mut Io, result: Result<Vec<Option<Vec<u8>>>, String>) {
+        self.ledger.handle_read(io, result);
+        self.excuse_store_failure(io);
+        self.abandon_store(io);
+    }
+
+    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>) {
+        if !self.ledger.is_closed() {
+            for app in members.into_iter().flatten() {
+                self.handle_member(io, directory, app);
+            }
+        }
+        let mut batch_events = DEADLINE_BATCH;
+        while self.step(io, &mut batch_events) {}
+        while let Some((limiter, age)) = self.placement.poll_pace(self.ledger.now(io)) {
+            self.ledger.save_pace(io, &limiter, age);
+        }
+        self.ledger.flush(io);
+        self.set_timers(io);
+    }
+}
+
+fn attempt_of(io: &Io, token: Token) -> Option<JobId> {
+    if let Purpose::Hub(HubPurpose::Attempt(id)) = io.purpose(token)? {
+        Some(*id)
+    } else {
+        None
+    }
 }

@@ -1,13 +1,40 @@
 //! What callers, operators and workers ask of a hub.
 
-pub(super) mod abilities;
+mod abilities;
 mod admission;
 mod batches;
-pub(super) mod control;
-pub(super) mod deferring;
+mod control;
+mod deferring;
 mod empty;
 mod options;
-pub(super) mod queries;
-pub(super) mod reports;
+mod queries;
+mod reports;
 mod selections;
-pub(super) mod ticks;
+mod ticks;
+
+use nacp_link::JobAction;
+use nacp_proto::AppId;
+
+use super::Hub;
+use crate::ids::JobId;
+use crate::io::Io;
+pub(super) use abilities::Call;
+pub(super) use control::Command;
+
+impl Hub {
+    fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId) -> bool {
+        self.callers.allows(io, &self.ledger, app, action, id)
+    }
+
+    fn allows_with_key(
+        &self,
+        io: &Io,
+        app: &AppId,
+        action: JobAction,
+        id: JobId,
+        key: Option<&str>,
+    ) -> bool {
+        self.callers
+            .allows_with_key(io, &self.ledger, app, action, id, key)
+    }
+}

@@ -3,18 +3,16 @@
 use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
 
-use super::{control, options};
+use super::options;
 use crate::digest::Digest;
 use crate::history::JobStage;
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::catalog::{Job, Lookup, Unread};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
 use crate::hub::ledger::{Inherited, Ledger};
-use crate::hub::placement::Placement;
 use crate::hub::rights::may_wait;
-use crate::hub::transitions::lifecycle;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::options::JobOptions;
@@ -30,261 +28,236 @@ use crate::{argument, failure};
 /// In the key of an `NApp.join`, precedes a job id.
 const BY_ID: &str = "NApp.id:";
 
-/// Returns the idempotency key of a request for a job.
-pub(super) fn key_of(request: &Requested) -> Text {
-    let chosen = request.options.as_ref().and_then(|it| it.key.clone());
-    chosen.unwrap_or_else(|| derived_key(&request.from, &request.id))
-}
-
-pub(super) fn serve_job(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    request: &Requested,
-) -> Result<(), Unread> {
-    // The connection is closing, and the caller will resubmit to the next hub.
-    if ledger.is_closed() {
-        return Ok(());
-    }
-    let refusal = match (
-        attach(io, ledger, placement, callers, request),
-        request.target.as_deref(),
-    ) {
-        (Ok(()), _) => return Ok(()),
-        (Err(Unserved::Unread(unread)), _) => return Err(unread),
-        (Err(Unserved::Refused(refusal)), Some(wire::SUBMIT)) => failure::understood(refusal),
-        (Err(Unserved::Refused(refusal)), _) => refusal,
-    };
-    ledger.refuse(io, Operator::Remote(request.running.clone()), refusal);
-    Ok(())
-}
-
-fn attach(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    request: &Requested,
-) -> Result<(), Unserved> {
-    let (from, options) = (&request.from, request.options.as_deref());
-    let has_key = options.is_some_and(|options| options.key.is_some());
-    let keyed = Keyed::parse_at_hub(io, request, key_of(request))?;
-    let origin = Origin {
-        from,
-        id: &request.id,
-        headers: options.map(|options| &options.headers),
-        has_key,
-    };
-    let (id, is_joined) = match keyed
-        .key
-        .key
-        .strip_prefix(BY_ID)
-        .filter(|_| keyed.digest.is_none())
-    {
-        Some(id) => {
-            let found = find_by_id(io, ledger, callers, from, &keyed.key.name, id)?;
-            (found.ok_or_else(|| keyed.not_found())?.0, true)
+impl Hub {
+    pub(super) fn serve_job_request(
+        &mut self,
+        io: &mut Io,
+        request: &Requested,
+    ) -> Result<(), Unread> {
+        // The connection is closing, and the caller will resubmit to the next hub.
+        if self.ledger.is_closed() {
+            return Ok(());
         }
-        None => {
-            options::check_options(io, ledger, (from, &keyed.key.name), &keyed.options)?;
-            let found = find_key(ledger, &keyed.key)?;
-            admit(io, ledger, placement, callers, &origin, &keyed, found)?
-        }
-    };
-    let job = ledger.job(id).ok_or_else(failure::expired)?;
-    let reader = callers.readers.attach(io, id, request, Some(is_joined));
-    if job.stage().is_finished() {
-        ledger.read_outcome(id, reader);
-        return Ok(());
+        let refusal = match (self.attach_caller(io, request), request.target.as_deref()) {
+            (Ok(()), _) => return Ok(()),
+            (Err(Unserved::Unread(unread)), _) => return Err(unread),
+            (Err(Unserved::Refused(refusal)), Some(wire::SUBMIT)) => failure::understood(refusal),
+            (Err(Unserved::Refused(refusal)), _) => refusal,
+        };
+        self.ledger
+            .refuse(io, Operator::Remote(request.running.clone()), refusal);
+        Ok(())
     }
-    if job.record.submission().0 == keyed.submission.0 {
-        callers.readers.set_creator(reader);
-    }
-    callers.readers.set_read_only(
-        reader,
-        !callers.allows(io, ledger, from, JobAction::Control, id),
-    );
-    placement.catch_up(io, ledger, callers, id, reader, &request.running);
-    if keyed.mode == Some(Mode::Abort) {
-        control::deliver(io, ledger, placement, callers, id, from, Signal::Abort);
-    }
-    callers.publish(ledger, id);
-    Ok(())
-}
 
-fn find_by_id<'a>(
-    io: &Io,
-    ledger: &'a Ledger,
-    callers: &Callers,
-    app: &AppId,
-    name: &Text,
-    id: &str,
-) -> Lookup<'a> {
-    let found = MessageId::new(id).map_or(Ok(None), |id| ledger.catalog().find_id(&id))?;
-    Ok(found.filter(|(id, job)| {
-        job.record.name == *name
-            && may_wait(io, app, &job.record)
-            && callers.allows(io, ledger, app, JobAction::Watch, *id)
-    }))
-}
-
-fn find_key(ledger: &Ledger, key: &JobKey) -> Result<Option<JobId>, Unread> {
-    Ok(ledger.catalog().find(key)?.map(|(id, _)| id))
-}
-
-/// Returns the job, and whether this has started it.
-pub(super) fn enqueue(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    from: &AppId,
-    payload: &Payload,
-    headers: Option<&Headers>,
-) -> Result<(JobId, bool), Unserved> {
-    let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
-    let key = access::scoped(io, from, name, key);
-    let found = find_key(ledger, &key)?;
-    let keyed = detached(io, key, &argument, &JobOptions::default())?;
-    let origin = Origin::of(&keyed, from, headers);
-    let (id, existed) = admit(io, ledger, placement, callers, &origin, &keyed, found)?;
-    Ok((id, !existed))
-}
-
-/// Submits a job that replaces no outcome. Returns it if that has created it.
-pub(super) fn submit_new(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    (from, headers): (&AppId, Option<&Headers>),
-    (key, argument): (JobKey, &Payload),
-    options: &JobOptions,
-) -> Result<Option<JobId>, Unserved> {
-    let found = find_key(ledger, &key)?;
-    let mut keyed = detached(io, key, argument, options)?;
-    keyed.mode = found.map(|_| Mode::Join);
-    let origin = Origin::of(&keyed, from, headers);
-    let (id, existed) = admit(io, ledger, placement, callers, &origin, &keyed, found)?;
-    Ok((!existed).then_some(id))
-}
-
-/// Submits a schedule's job as the hub's own app, under an unused key.
-pub(super) fn submit_own(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    key: JobKey,
-    schedule: &HubSchedule,
-) -> Result<JobId, Answer> {
-    let keyed = detached(io, key, &schedule.argument, &schedule.options)?;
-    let from = io.node.app_id().clone();
-    let origin = Origin::of(&keyed, &from, None);
-    Ok(admit(io, ledger, placement, callers, &origin, &keyed, None)?.0)
-}
-
-/// Returns the job of a request, and whether it existed before. `found` is the job that has its key.
-fn admit(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    origin: &Origin<'_>,
-    keyed: &Keyed,
-    found: Option<JobId>,
-) -> Result<(JobId, bool), Answer> {
-    let found = found.and_then(|id| Some((id, ledger.job(id)?)));
-    let allows = |action| {
-        let owner = found.map(|(_, job)| &job.record.from);
-        if origin.has_key {
-            return access::allows_by_key(io, origin.from, action, &keyed.key, owner);
-        }
-        access::may_run(io, origin.from, &keyed.key.name)
-            && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
-            && owner.is_none_or(|owner| owner == origin.from)
-    };
-    let batch = keyed.options.batch.as_deref();
-    let is_outside = |(batch, (_, job)): (_, (_, &Job))| !job.record.is_in(batch);
-    if batch.zip(found).is_some_and(is_outside) && !allows(JobAction::Start) {
-        return Err(failure::forbidden());
-    }
-    let found = found.map_or(Found::Nothing { has_run: false }, |(id, job)| {
-        held(id, job, keyed)
-    });
-    let replaced = match admission::decide(keyed, found, allows)? {
-        Admission::Join(id) | Admission::Read(id) => {
-            options::add_to_batch(io, ledger, callers, id, batch);
-            if batch.is_some() {
-                ledger.restore_argument(io, id, &keyed.argument);
+    fn attach_caller(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unserved> {
+        let (from, options) = (&request.from, request.options.as_deref());
+        let has_key = options.is_some_and(|options| options.key.is_some());
+        let keyed = Keyed::parse_at_hub(io, request, key_of(request))?;
+        let origin = Origin {
+            from,
+            id: &request.id,
+            headers: options.map(|options| &options.headers),
+            has_key,
+        };
+        let (id, is_joined) = match keyed
+            .key
+            .key
+            .strip_prefix(BY_ID)
+            .filter(|_| keyed.digest.is_none())
+        {
+            Some(id) => {
+                let found = self.find_by_id(io, from, &keyed.key.name, id)?;
+                (found.ok_or_else(|| keyed.not_found())?.0, true)
             }
-            return Ok((id, true));
-        }
-        Admission::Start(replaced) => replaced.and_then(|id| Some((id, ledger.job(id)?))),
-    };
-    ledger.check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
-    argument::check_depth(&keyed.argument).map_err(|error| failure::bad_argument(&error))?;
-    let id = match replaced.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
-        // The same work keeps its history.
-        Some((id, false)) if keyed.mode.is_some() => {
-            ledger.check_revival(id)?;
-            if let Some(mut record) = ledger.edit(id) {
-                record.set_submission(keyed.submission.clone());
+            None => {
+                options::check_options(io, &self.ledger, from, &keyed.key.name, &keyed.options)?;
+                let found = find_key(&self.ledger, &keyed.key)?;
+                self.admit(io, &origin, &keyed, found)?
             }
-            let from_start = keyed.mode == Some(Mode::Retry);
-            lifecycle::retry_one(io, ledger, placement, callers, id, origin.from, from_start);
-            options::add_to_batch(io, ledger, callers, id, batch);
-            id
+        };
+        let job = self.ledger.job(id).ok_or_else(failure::expired)?;
+        let reader = self
+            .callers
+            .readers
+            .attach(io, id, request, Some(is_joined));
+        if job.stage().is_finished() {
+            self.ledger.read_outcome(id, reader);
+            return Ok(());
         }
-        replaced => {
-            if let Some((batch, _)) = keyed.options.dependency() {
-                options::check_awaited(io, ledger, (origin.from, keyed.key.scope.as_ref()), batch)?;
-            }
-            let mut inherited = Inherited::default();
-            if let Some((id, _)) = replaced {
-                inherited = ledger.inherit(io, id, &keyed.options)?;
-            }
-            create(io, ledger, placement, origin, keyed, inherited)
+        if job.record.submission().0 == keyed.submission.0 {
+            self.callers.readers.set_creator(reader);
         }
-    };
-    Ok((id, false))
-}
+        let may_control = self.allows(io, from, JobAction::Control, id);
+        self.callers.readers.set_read_only(reader, !may_control);
+        let running = &request.running;
+        self.placement
+            .catch_up(io, &self.ledger, &mut self.callers, id, reader, running);
+        if keyed.mode == Some(Mode::Abort) {
+            self.deliver_signal(io, id, from, Signal::Abort);
+        }
+        self.callers.publish(&self.ledger, id);
+        Ok(())
+    }
 
-fn create(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    origin: &Origin<'_>,
-    keyed: &Keyed,
-    inherited: Inherited,
-) -> JobId {
-    // Callers choose their request ids, so two may use the same.
-    let public_id = match ledger.catalog().may_have_id(origin.id) {
-        true => fresh_id(io),
-        false => origin.id.clone(),
-    };
-    let mut record = Record::new(
-        public_id,
-        keyed.key.clone(),
-        origin.from.clone(),
-        keyed.digest.unwrap_or_default(),
-        ledger.clock().date(io.now),
-    );
-    record.set_submission(keyed.submission.clone());
-    record.plan = options::plan_of(io, ledger, &record, &keyed.options, inherited);
-    let early = record.plan.as_ref().filter(|plan| plan.is_early);
-    let mut due = early.and_then(|plan| plan.due());
-    if record.awaited_batch().is_some() {
-        (record.stage, due) = (JobStage::Delayed, None);
-    } else if early.is_some() {
-        (record.stage, record.at) = (JobStage::Delayed, record.start_at());
+    fn find_by_id(&self, io: &Io, app: &AppId, name: &Text, id: &str) -> Lookup<'_> {
+        let found = MessageId::new(id).map_or(Ok(None), |id| self.ledger.catalog().find_id(&id))?;
+        Ok(found.filter(|(id, job)| {
+            job.record.name == *name
+                && may_wait(io, app, &job.record)
+                && self.allows(io, app, JobAction::Watch, *id)
+        }))
     }
-    let id = ledger.insert(io, record, keyed, origin.headers, due);
-    if let Some(job) = ledger.job(id).filter(|job| job.state() == State::Queued) {
-        placement.enqueue(ledger, id, &job.record);
+
+    /// Returns the job, and whether this has started it.
+    pub(super) fn enqueue(
+        &mut self,
+        io: &mut Io,
+        from: &AppId,
+        payload: &Payload,
+        headers: Option<&Headers>,
+    ) -> Result<(JobId, bool), Unserved> {
+        let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
+        let key = access::scoped(io, from, name, key);
+        let found = find_key(&self.ledger, &key)?;
+        let keyed = detached(io, key, &argument, &JobOptions::default())?;
+        let origin = Origin::of(&keyed, from, headers);
+        let (id, existed) = self.admit(io, &origin, &keyed, found)?;
+        Ok((id, !existed))
     }
-    id
+
+    /// Submits a job that replaces no outcome. Returns it if that has created it.
+    pub(super) fn submit_new(
+        &mut self,
+        io: &mut Io,
+        from: &AppId,
+        headers: Option<&Headers>,
+        key: JobKey,
+        argument: &Payload,
+        options: &JobOptions,
+    ) -> Result<Option<JobId>, Unserved> {
+        let found = find_key(&self.ledger, &key)?;
+        let mut keyed = detached(io, key, argument, options)?;
+        keyed.mode = found.map(|_| Mode::Join);
+        let origin = Origin::of(&keyed, from, headers);
+        let (id, existed) = self.admit(io, &origin, &keyed, found)?;
+        Ok((!existed).then_some(id))
+    }
+
+    /// Submits a schedule's job as the hub's own app, under an unused key.
+    pub(super) fn submit_own(
+        &mut self,
+        io: &mut Io,
+        key: JobKey,
+        schedule: &HubSchedule,
+    ) -> Result<JobId, Answer> {
+        let keyed = detached(io, key, &schedule.argument, &schedule.options)?;
+        let from = io.node.app_id().clone();
+        let origin = Origin::of(&keyed, &from, None);
+        Ok(self.admit(io, &origin, &keyed, None)?.0)
+    }
+
+    /// Returns the job of a request, and whether it existed before. `found` is the job that has its key.
+    fn admit(
+        &mut self,
+        io: &mut Io,
+        origin: &Origin<'_>,
+        keyed: &Keyed,
+        found: Option<JobId>,
+    ) -> Result<(JobId, bool), Answer> {
+        let found = found.and_then(|id| Some((id, self.ledger.job(id)?)));
+        let allows = |action| {
+            let owner = found.map(|(_, job)| &job.record.from);
+            if origin.has_key {
+                return access::allows_by_key(io, origin.from, action, &keyed.key, owner);
+            }
+            access::may_run(io, origin.from, &keyed.key.name)
+                && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
+                && owner.is_none_or(|owner| owner == origin.from)
+        };
+        let batch = keyed.options.batch.as_deref();
+        let is_outside = |(batch, (_, job)): (_, (_, &Job))| !job.record.is_in(batch);
+        if batch.zip(found).is_some_and(is_outside) && !allows(JobAction::Start) {
+            return Err(failure::forbidden());
+        }
+        let found = found.map_or(Found::Nothing { has_run: false }, |(id, job)| {
+            held(id, job, keyed)
+        });
+        let replaced = match admission::decide(keyed, found, allows)? {
+            Admission::Join(id) | Admission::Read(id) => {
+                self.add_to_batch(io, id, batch);
+                if batch.is_some() {
+                    self.ledger.restore_argument(io, id, &keyed.argument);
+                }
+                return Ok((id, true));
+            }
+            Admission::Start(replaced) => replaced.and_then(|id| Some((id, self.ledger.job(id)?))),
+        };
+        self.ledger
+            .check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
+        argument::check_depth(&keyed.argument).map_err(|error| failure::bad_argument(&error))?;
+        let id = match replaced.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
+            // The same work keeps its history.
+            Some((id, false)) if keyed.mode.is_some() => {
+                self.ledger.check_revival(id)?;
+                if let Some(mut record) = self.ledger.edit(id) {
+                    record.set_submission(keyed.submission.clone());
+                }
+                let from_start = keyed.mode == Some(Mode::Retry);
+                self.retry_one(io, id, origin.from, from_start);
+                self.add_to_batch(io, id, batch);
+                id
+            }
+            replaced => {
+                if let Some((batch, _)) = keyed.options.dependency() {
+                    let scope = keyed.key.scope.as_ref();
+                    options::check_awaited(io, &self.ledger, origin.from, scope, batch)?;
+                }
+                let mut inherited = Inherited::default();
+                if let Some((id, _)) = replaced {
+                    inherited = self.ledger.inherit(io, id, &keyed.options)?;
+                }
+                self.create_job(io, origin, keyed, inherited)
+            }
+        };
+        Ok((id, false))
+    }
+
+    fn create_job(
+        &mut self,
+        io: &mut Io,
+        origin: &Origin<'_>,
+        keyed: &Keyed,
+        inherited: Inherited,
+    ) -> JobId {
+        // Callers choose their request ids, so two may use the same.
+        let public_id = match self.ledger.catalog().may_have_id(origin.id) {
+            true => fresh_id(io),
+            false => origin.id.clone(),
+        };
+        let mut record = Record::new(
+            public_id,
+            keyed.key.clone(),
+            origin.from.clone(),
+            keyed.digest.unwrap_or_default(),
+            self.ledger.clock().date(io.now),
+        );
+        record.set_submission(keyed.submission.clone());
+        record.plan = options::plan_of(io, &self.ledger, &record, &keyed.options, inherited);
+        let early = record.plan.as_ref().filter(|plan| plan.is_early);
+        let mut due = early.and_then(|plan| plan.due());
+        if record.awaited_batch().is_some() {
+            (record.stage, due) = (JobStage::Delayed, None);
+        } else if early.is_some() {
+            (record.stage, record.at) = (JobStage::Delayed, record.start_at());
+        }
+        let id = self.ledger.insert(io, record, keyed, origin.headers, due);
+        if let Some(job) = self.ledger.job(id)
+            && job.state() == State::Queued
+        {
+            self.placement.enqueue(&self.ledger, id, &job.record);
+        }
+        id
+    }
 }
 
 /// Where a submission comes from.
@@ -305,6 +278,16 @@ impl<'a> Origin<'a> {
             has_key: true,
         }
     }
+}
+
+/// Returns the idempotency key of a request for a job.
+pub(super) fn key_of(request: &Requested) -> Text {
+    let chosen = request.options.as_ref().and_then(|it| it.key.clone());
+    chosen.unwrap_or_else(|| derived_key(&request.from, &request.id))
+}
+
+fn find_key(ledger: &Ledger, key: &JobKey) -> Result<Option<JobId>, Unread> {
+    Ok(ledger.catalog().find(key)?.map(|(id, _)| id))
 }
 
 /// Returns an unmarked submission that no request waits for.

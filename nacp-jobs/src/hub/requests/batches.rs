@@ -5,18 +5,17 @@ use std::ops::Range;
 use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Headers, Payload};
 
-use super::{admission, empty, options, queries};
+use super::{options, queries};
 use crate::argument::decode;
 use crate::batch::{JobResult, ResultPage};
 use crate::failure::{self, Failure};
 use crate::history::{JobQuery, JobRecord};
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::catalog::{Order, Unread};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
 use crate::hub::ledger::Ledger;
 use crate::hub::pending::{PageReader, Read};
-use crate::hub::placement::Placement;
 use crate::hub::rights::{is_countable, may_manage};
 use crate::ids::JobId;
 use crate::io::Io;
@@ -32,6 +31,134 @@ const PAGE_BYTES: u64 = 4 << 20;
 /// The pages that one app may be waiting for.
 const MAX_OPEN_PAGES: usize = 8;
 
+impl Hub {
+    /// Responds to `NApp.add`.
+    pub(super) fn add_jobs(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        payload: &Payload,
+        headers: Option<&Headers>,
+    ) -> Result<Added, Unserved> {
+        let mut items = payload.items();
+        let Add {
+            name,
+            options,
+            allow_empty,
+        } = decode(&items.next().unwrap_or_default())?;
+        if !access::may_run(io, app, &name) {
+            return Err(failure::forbidden().into());
+        }
+        options::check_options(io, &self.ledger, app, &name, &options)?;
+        self.ledger.check_name(&name)?;
+        let items: Vec<_> = items.take(2 * MAX_ADDED + 1).collect();
+        let (jobs, []) = items.as_chunks() else {
+            let expected = format!("expected up to {MAX_ADDED} keys, each with an argument");
+            return Err(failure::bad_argument(&expected).into());
+        };
+        if allow_empty && jobs.is_empty() {
+            self.add_empty_batch(io, app, &name, &options)?;
+        }
+        let keys = jobs
+            .iter()
+            .map_while(|[key, _]| decode::<AddedKey>(key).ok());
+        self.ledger
+            .catalog()
+            .require_keys(keys.map(|it| access::scoped(io, app, name.clone(), it.key().clone())))?;
+        let mut added = Added::default();
+        for (index, [key, argument]) in jobs.iter().enumerate() {
+            let keys = decode(key).map_err(Unserved::from);
+            let created = keys.and_then(|keys: AddedKey| {
+                let key = access::scoped(io, app, name.clone(), keys.key().clone());
+                let options = match keys {
+                    AddedKey::Alone(_) => &options,
+                    AddedKey::Both(_, own) => &options.clone().concurrency_key(own),
+                };
+                options::check_options(io, &self.ledger, app, &name, options)?;
+                self.submit_new(io, app, headers, key, argument, options)
+            });
+            match created {
+                Ok(Some(_)) => added.created += 1,
+                Ok(None) => added.existing += 1,
+                Err(Unserved::Refused(refusal)) if refusal.why() == Some(KEY_IN_USE) => {
+                    added.conflicts.push(index)
+                }
+                Err(refusal) if index == 0 => return Err(refusal),
+                Err(_) => break,
+            }
+        }
+        Ok(added)
+    }
+
+    /// Responds to `NApp.results` once the values have been read.
+    pub(super) fn read_results(
+        &mut self,
+        io: &Io,
+        app: &AppId,
+        query: &JobQuery,
+        operator: Operator,
+    ) -> Result<(), Unread> {
+        let (now, key) = (self.ledger.clock().date(io.now), query.key.as_deref());
+        let is_visible = |id| self.allows_with_key(io, app, JobAction::Watch, id, key);
+        let found = self.ledger.catalog().page(
+            query,
+            now,
+            results_window(query),
+            Order::OldestFirst,
+            is_visible,
+        )?;
+        let (mut page, mut values, mut bytes) = (ResultPage::default(), Vec::new(), 0);
+        page.next = found.next.map(|id| id.0);
+        for (id, job) in found.visible {
+            let (record, is_finished) = (&job.record, job.stage().is_finished());
+            let has_argument = may_manage(io, app, record);
+            let fields = [
+                (Field::Argument, has_argument),
+                (Field::Result, is_finished),
+            ];
+            let fields = fields.map(|(field, is_read)| is_read.then_some(field));
+            bytes += fields
+                .iter()
+                .flatten()
+                .map(|it| record.size(*it))
+                .sum::<u64>();
+            if !page.jobs.is_empty() && bytes > PAGE_BYTES {
+                page.next = Some(id.0);
+                break;
+            }
+            values.extend(fields.map(|field| (id, field)));
+            let error = record.error.as_ref().filter(|_| is_finished);
+            page.jobs.push(JobResult {
+                record: fit_deeper(self.describe_job(io, id, job)),
+                argument: None,
+                result: None,
+                why: error.map(|error| error.why.to_string()),
+            });
+        }
+        let hidden = found.hidden.iter().filter(|(id, job)| {
+            page.next.is_none_or(|next| id.0 < next) && is_countable(io, app, query, job)
+        });
+        page.denied = hidden.count() as u64;
+        // Also in a later page: a batch that has been evicted meanwhile has forgotten its losses.
+        let is_empty = page.jobs.is_empty() && page.next.is_none();
+        (page.is_unknown_name, page.is_unknown_batch) =
+            queries::unknowns(io, &self.ledger, app, query, is_empty);
+        let parts = query
+            .batch
+            .iter()
+            .flat_map(|it| queries::batch_infos(io, &self.ledger, app, Some(it)));
+        let parts = parts.filter(|it| query.name.as_ref().is_none_or(|name| *name == it.job));
+        page.lost = parts.fold(0, |lost, it| lost.saturating_add(it.lost));
+        let reader = PageReader {
+            operator,
+            app: app.clone(),
+            page,
+        };
+        self.ledger.read_page(&values, reader);
+        Ok(())
+    }
+}
+
 /// A page of results nests a record one level deeper than the lists for which its progress was checked.
 fn fit_deeper(mut record: JobRecord) -> JobRecord {
     record
@@ -46,66 +173,6 @@ fn results_window(query: &JobQuery) -> (Range<JobId>, usize) {
     (range, query.limit.unwrap_or(PAGE_JOBS).clamp(1, PAGE_JOBS))
 }
 
-/// Responds to `NApp.add`.
-pub(super) fn add(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-    (payload, headers): (&Payload, Option<&Headers>),
-) -> Result<Added, Unserved> {
-    let mut items = payload.items();
-    let Add {
-        name,
-        options,
-        allow_empty,
-    } = decode(&items.next().unwrap_or_default())?;
-    if !access::may_run(io, app, &name) {
-        return Err(failure::forbidden().into());
-    }
-    options::check_options(io, ledger, (app, &name), &options)?;
-    ledger.check_name(&name)?;
-    let items: Vec<_> = items.take(2 * MAX_ADDED + 1).collect();
-    let (jobs, []) = items.as_chunks() else {
-        let expected = format!("expected up to {MAX_ADDED} keys, each with an argument");
-        return Err(failure::bad_argument(&expected).into());
-    };
-    if allow_empty && jobs.is_empty() {
-        empty::add_empty(io, ledger, placement, callers, app, &name, &options)?;
-    }
-    let keys = jobs
-        .iter()
-        .map_while(|[key, _]| decode::<AddedKey>(key).ok());
-    ledger
-        .catalog()
-        .require_keys(keys.map(|it| access::scoped(io, app, name.clone(), it.key().clone())))?;
-    let mut added = Added::default();
-    for (index, [key, argument]) in jobs.iter().enumerate() {
-        let keys = decode(key).map_err(Unserved::from);
-        let created = keys.and_then(|keys: AddedKey| {
-            let key = access::scoped(io, app, name.clone(), keys.key().clone());
-            let options = match keys {
-                AddedKey::Alone(_) => &options,
-                AddedKey::Both(_, own) => &options.clone().concurrency_key(own),
-            };
-            options::check_options(io, ledger, (app, &name), options)?;
-            let job = (key, argument);
-            admission::submit_new(io, ledger, placement, callers, (app, headers), job, options)
-        });
-        match created {
-            Ok(Some(_)) => added.created += 1,
-            Ok(None) => added.existing += 1,
-            Err(Unserved::Refused(refusal)) if refusal.why() == Some(KEY_IN_USE) => {
-                added.conflicts.push(index)
-            }
-            Err(refusal) if index == 0 => return Err(refusal),
-            Err(_) => break,
-        }
-    }
-    Ok(added)
-}
-
 pub(super) fn check_open_pages(ledger: &Ledger, app: &AppId) -> Result<(), Answer> {
     let is_own = |read: &&Read| matches!(read, Read::Page(reader) if reader.app == *app);
     if ledger.store().reads().filter(is_own).count() < MAX_OPEN_PAGES {
@@ -113,74 +180,4 @@ pub(super) fn check_open_pages(ledger: &Ledger, app: &AppId) -> Result<(), Answe
     }
     let error = format!("an app may wait for {MAX_OPEN_PAGES} pages of results");
     Err(Failure::new(error).unavailable().answer("limit-reached"))
-}
-
-/// Responds to `NApp.results` once the values have been read.
-pub(super) fn read_results(
-    io: &Io,
-    ledger: &mut Ledger,
-    placement: &Placement,
-    callers: &Callers,
-    app: &AppId,
-    query: &JobQuery,
-    operator: Operator,
-) -> Result<(), Unread> {
-    let (now, key) = (ledger.clock().date(io.now), query.key.as_deref());
-    let is_visible = |id| callers.allows_with_key(io, ledger, app, JobAction::Watch, id, key);
-    let found = ledger.catalog().page(
-        query,
-        now,
-        results_window(query),
-        Order::OldestFirst,
-        is_visible,
-    )?;
-    let (mut page, mut values, mut bytes) = (ResultPage::default(), Vec::new(), 0);
-    page.next = found.next.map(|id| id.0);
-    for (id, job) in found.visible {
-        let (record, is_finished) = (&job.record, job.stage().is_finished());
-        let has_argument = may_manage(io, app, record);
-        let fields = [
-            (Field::Argument, has_argument),
-            (Field::Result, is_finished),
-        ];
-        let fields = fields.map(|(field, is_read)| is_read.then_some(field));
-        bytes += fields
-            .iter()
-            .flatten()
-            .map(|it| record.size(*it))
-            .sum::<u64>();
-        if !page.jobs.is_empty() && bytes > PAGE_BYTES {
-            page.next = Some(id.0);
-            break;
-        }
-        values.extend(fields.map(|field| (id, field)));
-        let error = record.error.as_ref().filter(|_| is_finished);
-        page.jobs.push(JobResult {
-            record: fit_deeper(queries::describe(io, ledger, placement, id, job)),
-            argument: None,
-            result: None,
-            why: error.map(|error| error.why.to_string()),
-        });
-    }
-    let hidden = found.hidden.iter().filter(|(id, job)| {
-        page.next.is_none_or(|next| id.0 < next) && is_countable(io, app, query, job)
-    });
-    page.denied = hidden.count() as u64;
-    // Also in a later page: a batch that has been evicted meanwhile has forgotten its losses.
-    let is_empty = page.jobs.is_empty() && page.next.is_none();
-    (page.is_unknown_name, page.is_unknown_batch) =
-        queries::unknowns(io, ledger, app, query, is_empty);
-    let parts = query
-        .batch
-        .iter()
-        .flat_map(|it| queries::batch_infos(io, ledger, app, Some(it)));
-    let parts = parts.filter(|it| query.name.as_ref().is_none_or(|name| *name == it.job));
-    page.lost = parts.fold(0, |lost, it| lost.saturating_add(it.lost));
-    let reader = PageReader {
-        operator,
-        app: app.clone(),
-        page,
-    };
-    ledger.read_page(&values, reader);
-    Ok(())
 }

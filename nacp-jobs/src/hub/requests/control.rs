@@ -4,13 +4,10 @@ use nacp_link::{Answer, JobAction, RunningId};
 use nacp_proto::{AppId, Payload, Signal};
 
 use crate::failure;
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::job::blame::Cause;
 use crate::hub::job::state::State;
-use crate::hub::ledger::Ledger;
 use crate::hub::pending::Commit;
-use crate::hub::placement::Placement;
-use crate::hub::transitions::lifecycle;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::controls::{Operator, PendingControl};
@@ -26,131 +23,109 @@ pub(in crate::hub) struct Command<'a> {
     pub(in crate::hub) operator: &'a Operator,
 }
 
-/// Returns `false` if the request is not for one of the hub's jobs.
-pub(in crate::hub) fn handle_signal(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    request: &RunningId,
-    from: &AppId,
-    signal: &Signal,
-) -> bool {
-    let Some((reader, id)) = callers.readers.find(request) else {
-        return ledger.defer_signal(io, request, from, signal);
-    };
-    if ledger.job(id).is_none() || callers.allows(io, ledger, from, JobAction::Control, id) {
-        deliver(io, ledger, placement, callers, id, from, signal.clone());
-    } else {
-        callers
-            .readers
-            .dismiss(io, reader, failure::forbidden(), None);
-    }
-    true
-}
-
-pub(super) fn deliver(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    from: &AppId,
-    signal: Signal,
-) {
-    // A job that gets a signal leaves the archive, even though a finished one ignores it.
-    ledger.unarchive(id);
-    let Some(job) = ledger.job(id).filter(|job| !job.stage().is_finished()) else {
-        return;
-    };
-    let (state, record) = (job.state(), &job.record);
-    match signal {
-        _ if record.is_aborted => return,
-        Signal::Abort => {
-            if state.verdict() != Some(Verdict::Succeeded) {
-                tracing::info!(job = %record.name, key = record.key.as_str(), by = %from, "aborting a job");
-            }
-            return abort(io, ledger, placement, callers, id, from);
+impl Hub {
+    /// Returns `false` if the request is not for one of the hub's jobs.
+    pub(in crate::hub) fn handle_signal(
+        &mut self,
+        io: &mut Io,
+        request: &RunningId,
+        from: &AppId,
+        signal: &Signal,
+    ) -> bool {
+        let Some((reader, id)) = self.callers.readers.find(request) else {
+            return self.ledger.defer_signal(io, request, from, signal);
+        };
+        if self.ledger.job(id).is_none() || self.allows(io, from, JobAction::Control, id) {
+            self.deliver_signal(io, id, from, signal.clone());
+        } else {
+            self.callers
+                .readers
+                .dismiss(io, reader, failure::forbidden(), None);
         }
-        _ if state.verdict().is_some() => return,
-        Signal::Pause | Signal::Resume => {
-            let wants_pause = signal == Signal::Pause;
-            if let Some(mut record) = ledger.edit(id) {
-                record.pause = Some(wants_pause);
-            }
-            if !state.has_attempt() {
-                if wants_pause != (state == State::Held) {
-                    lifecycle::requeue(io, ledger, placement, callers, id, None);
+        true
+    }
+
+    pub(super) fn deliver_signal(&mut self, io: &mut Io, id: JobId, from: &AppId, signal: Signal) {
+        // A job that gets a signal leaves the archive, even though a finished one ignores it.
+        self.ledger.unarchive(id);
+        let Some(job) = self.ledger.job(id).filter(|job| !job.stage().is_finished()) else {
+            return;
+        };
+        let (state, record) = (job.state(), &job.record);
+        match signal {
+            _ if record.is_aborted => return,
+            Signal::Abort => {
+                if state.verdict() != Some(Verdict::Succeeded) {
+                    tracing::info!(job = %record.name, key = record.key.as_str(), by = %from, "aborting a job");
                 }
-                return;
+                return self.abort_job(io, id, from);
             }
+            _ if state.verdict().is_some() => return,
+            Signal::Pause | Signal::Resume => {
+                let wants_pause = signal == Signal::Pause;
+                if let Some(mut record) = self.ledger.edit(id) {
+                    record.pause = Some(wants_pause);
+                }
+                if !state.has_attempt() {
+                    if wants_pause != (state == State::Held) {
+                        self.requeue(io, id, None);
+                    }
+                    return;
+                }
+            }
+            Signal::Normal(_) => {}
         }
-        Signal::Normal(_) => {}
+        self.placement.forward(io, id, from, signal);
     }
-    placement.forward(io, id, from, signal);
-}
 
-/// Aborts an unfinished job for the first time.
-pub(super) fn abort(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    from: &AppId,
-) {
-    let Some(state) = ledger.state(id) else {
-        return;
-    };
-    if state.verdict() == Some(Verdict::Succeeded) {
-        // The success stands, unless it cannot be stored.
-        ledger.note_late_abort(id);
-        return lifecycle::discard_oversized(io, ledger, placement, callers, id);
+    /// Aborts an unfinished job for the first time.
+    pub(super) fn abort_job(&mut self, io: &mut Io, id: JobId, from: &AppId) {
+        let Some(state) = self.ledger.state(id) else {
+            return;
+        };
+        if state.verdict() == Some(Verdict::Succeeded) {
+            // The success stands, unless it cannot be stored.
+            self.ledger.note_late_abort(id);
+            return self.discard_oversized(io, id);
+        }
+        if let Some(mut record) = self.ledger.edit(id) {
+            record.is_aborted = true;
+            record.operators.get_or_insert_default().aborted_by = Some(from.clone());
+        }
+        self.ledger.after_commit(Commit::Abort(id));
+        self.discard_oversized(io, id);
+        if !state.has_attempt() {
+            return self.finish_aborted(io, id);
+        }
+        if state == State::Starting {
+            return self.end_attempt(io, id, Cause::Aborted, failure::aborted());
+        }
+        self.placement
+            .relay_parts(io, &self.ledger, &mut self.callers, id);
+        self.placement.forward(io, id, from, Signal::Abort);
     }
-    if let Some(mut record) = ledger.edit(id) {
-        record.is_aborted = true;
-        record.operators.get_or_insert_default().aborted_by = Some(from.clone());
-    }
-    ledger.after_commit(Commit::Abort(id));
-    lifecycle::discard_oversized(io, ledger, placement, callers, id);
-    if !state.has_attempt() {
-        return lifecycle::finish_aborted(io, ledger, placement, callers, id);
-    }
-    if state == State::Starting {
-        let (cause, answer) = (Cause::Aborted, failure::aborted());
-        return lifecycle::end_attempt(io, ledger, placement, callers, id, cause, answer);
-    }
-    placement.relay_parts(io, ledger, callers, id);
-    placement.forward(io, id, from, Signal::Abort);
-}
 
-pub(in crate::hub) fn serve(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    command: Command<'_>,
-) {
-    let Command { app, control, .. } = command;
-    let (signal, operator) = (command.signal.clone(), command.operator.clone());
-    let key = control.key.as_deref();
-    if !callers.allows_with_key(io, ledger, app, JobAction::Control, id, key) {
-        return operator.respond(io, failure::forbidden());
-    }
-    if let Err(refusal) = ledger.check_store()
-        && !(signal == Signal::Abort && ledger.has_oversized(id))
-    {
-        return operator.respond(io, refusal);
-    }
-    let commit = match signal {
-        Signal::Pause | Signal::Abort => {
-            Commit::Control(id, PendingControl::new(operator, control))
+    pub(in crate::hub) fn serve_control(&mut self, io: &mut Io, id: JobId, command: Command<'_>) {
+        let Command { app, control, .. } = command;
+        let (signal, operator) = (command.signal.clone(), command.operator.clone());
+        let key = control.key.as_deref();
+        if !self.allows_with_key(io, app, JobAction::Control, id, key) {
+            return operator.respond(io, failure::forbidden());
         }
-        Signal::Resume | Signal::Normal(_) => {
-            Commit::Respond(operator, Answer::ok(Payload::null()))
+        if let Err(refusal) = self.ledger.check_store()
+            && !(signal == Signal::Abort && self.ledger.has_oversized(id))
+        {
+            return operator.respond(io, refusal);
         }
-    };
-    deliver(io, ledger, placement, callers, id, app, signal);
-    ledger.after_commit(commit);
+        let commit = match signal {
+            Signal::Pause | Signal::Abort => {
+                Commit::Control(id, PendingControl::new(operator, control))
+            }
+            Signal::Resume | Signal::Normal(_) => {
+                Commit::Respond(operator, Answer::ok(Payload::null()))
+            }
+        };
+        self.deliver_signal(io, id, app, signal);
+        self.ledger.after_commit(commit);
+    }
 }

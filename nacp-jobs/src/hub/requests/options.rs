@@ -7,14 +7,12 @@ use nacp_link::Answer;
 use nacp_proto::{AppId, Text};
 
 use crate::failure::{self, Failure};
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::job::plan::{Dependency, Plan};
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
 use crate::hub::ledger::{Inherited, Ledger};
-use crate::hub::placement::Placement;
 use crate::hub::rights::{check_priority, may_see};
-use crate::hub::transitions::lifecycle;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::options::JobOptions;
@@ -23,10 +21,52 @@ use crate::owner::access;
 /// A longer delay, in milliseconds, waits for its date. A timer would shorten it.
 const MAX_TIMED_DELAY: u64 = 1 << 40;
 
+impl Hub {
+    /// Ends the delay before a job's first attempt or its retry.
+    pub(super) fn start_now(&mut self, io: &mut Io, id: JobId) {
+        if self.ledger.state(id) == Some(State::Scheduled) {
+            let now = self.ledger.clock().certain_date(io.now);
+            self.ledger.change_plan(io, id, &|plan| {
+                (plan.start_at, plan.is_early, plan.due) = (Some(now), false, None);
+            });
+            self.callers.publish(&self.ledger, id);
+        }
+        self.requeue(io, id, None);
+    }
+
+    /// Adds an existing job to the batch of a request that has found it.
+    pub(super) fn add_to_batch(&mut self, io: &Io, id: JobId, batch: Option<&str>) {
+        if let Some((batch, job)) = batch.zip(self.ledger.job(id))
+            && !job.record.is_in(batch)
+        {
+            self.ledger.join_batch(io, id, batch);
+            self.callers.publish(&self.ledger, id);
+        }
+    }
+
+    pub(super) fn set_priority(&mut self, io: &Io, id: JobId, priority: i32) {
+        let job = self.ledger.job(id);
+        let Some(job) = job.filter(|it| it.record.priority() != priority) else {
+            return;
+        };
+        let is_queued = job.state() == State::Queued;
+        if is_queued {
+            self.placement.dequeue(id, &job.record);
+        }
+        self.ledger
+            .change_plan(io, id, &|plan| plan.priority = priority);
+        self.callers.publish(&self.ledger, id);
+        if is_queued && let Some(record) = self.ledger.record(id) {
+            self.placement.enqueue(&self.ledger, id, record);
+        }
+    }
+}
+
 pub(super) fn check_options(
     io: &Io,
     ledger: &Ledger,
-    (app, name): (&AppId, &str),
+    app: &AppId,
+    name: &str,
     options: &JobOptions,
 ) -> Result<(), Answer> {
     options
@@ -41,7 +81,8 @@ pub(super) fn check_options(
 pub(super) fn check_awaited(
     io: &Io,
     ledger: &Ledger,
-    (app, scope): (&AppId, Option<&Text>),
+    app: &AppId,
+    scope: Option<&Text>,
     batch: &str,
 ) -> Result<(), Answer> {
     let groups = ledger.catalog().batches().in_scope(batch, scope);
@@ -94,60 +135,4 @@ pub(super) fn plan_of(
         is_placeholder: false,
     };
     (plan != Plan::default()).then(|| Box::new(plan))
-}
-
-/// Ends the delay before a job's first attempt or its retry.
-pub(super) fn start_now(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-) {
-    if ledger.state(id) == Some(State::Scheduled) {
-        let now = ledger.clock().certain_date(io.now);
-        ledger.change_plan(io, id, &|plan| {
-            (plan.start_at, plan.is_early, plan.due) = (Some(now), false, None);
-        });
-        callers.publish(ledger, id);
-    }
-    lifecycle::requeue(io, ledger, placement, callers, id, None);
-}
-
-/// Adds an existing job to the batch of a request that has found it.
-pub(super) fn add_to_batch(
-    io: &Io,
-    ledger: &mut Ledger,
-    callers: &mut Callers,
-    id: JobId,
-    batch: Option<&str>,
-) {
-    if let Some((batch, job)) = batch.zip(ledger.job(id))
-        && !job.record.is_in(batch)
-    {
-        ledger.join_batch(io, id, batch);
-        callers.publish(ledger, id);
-    }
-}
-
-pub(super) fn set_priority(
-    io: &Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    priority: i32,
-) {
-    let Some(job) = ledger.job(id).filter(|it| it.record.priority() != priority) else {
-        return;
-    };
-    let is_queued = job.state() == State::Queued;
-    if is_queued {
-        placement.dequeue(id, &job.record);
-    }
-    ledger.change_plan(io, id, &|plan| plan.priority = priority);
-    callers.publish(ledger, id);
-    if is_queued && let Some(record) = ledger.record(id) {
-        placement.enqueue(ledger, id, record);
-    }
 }

@@ -8,14 +8,12 @@ use nacp_proto::AppId;
 
 use crate::batch::BatchInfo;
 use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::catalog::{Job, MAX_PAGE, MAX_SCANNED, Order, Unread, history_window};
 use crate::hub::clock::millis;
 use crate::hub::job::state::State;
 use crate::hub::ledger::Ledger;
-use crate::hub::placement::Placement;
 use crate::hub::rights::{may_list, may_see};
-use crate::hub::schedules::Schedules;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
@@ -25,152 +23,181 @@ use crate::wire::{self, Holding, Locate, Located};
 /// The largest integer that JavaScript represents exactly.
 const MAX_EXACT: u64 = (1 << 53) - 1;
 
-pub(super) fn history(
-    io: &Io,
-    ledger: &Ledger,
-    placement: &Placement,
-    callers: &Callers,
-    app: &AppId,
-    query: &JobQuery,
-) -> Result<JobPage, Unread> {
-    let now = ledger.clock().date(io.now);
-    let key = query.key.as_deref();
-    let is_visible = |id| callers.allows_with_key(io, ledger, app, JobAction::Watch, id, key);
-    let page = ledger.catalog().page(
-        query,
-        now,
-        history_window(query),
-        Order::NewestFirst,
-        is_visible,
-    )?;
-    let (jobs, next) = (page.visible, page.next.map(|id| id.0 + 1));
-    let is_empty = jobs.is_empty() && query.cursor.or(next).is_none();
-    let (is_unknown_name, is_unknown_batch) = unknowns(io, ledger, app, query, is_empty);
-    Ok(JobPage {
-        jobs: jobs
-            .into_iter()
-            .map(|(id, job)| describe(io, ledger, placement, id, job))
-            .collect(),
-        next,
-        is_unknown_name,
-        is_unknown_batch,
-    })
-}
+impl Hub {
+    pub(super) fn history_page(
+        &self,
+        io: &Io,
+        app: &AppId,
+        query: &JobQuery,
+    ) -> Result<JobPage, Unread> {
+        let now = self.ledger.clock().date(io.now);
+        let key = query.key.as_deref();
+        let is_visible = |id| self.allows_with_key(io, app, JobAction::Watch, id, key);
+        let page = self.ledger.catalog().page(
+            query,
+            now,
+            history_window(query),
+            Order::NewestFirst,
+            is_visible,
+        )?;
+        let (jobs, next) = (page.visible, page.next.map(|id| id.0 + 1));
+        let is_empty = jobs.is_empty() && query.cursor.or(next).is_none();
+        let (is_unknown_name, is_unknown_batch) = unknowns(io, &self.ledger, app, query, is_empty);
+        Ok(JobPage {
+            jobs: jobs
+                .into_iter()
+                .map(|(id, job)| self.describe_job(io, id, job))
+                .collect(),
+            next,
+            is_unknown_name,
+            is_unknown_batch,
+        })
+    }
 
-/// Responds to `NApp.jobs`.
-pub(in crate::hub) fn list(
-    io: &Io,
-    ledger: &Ledger,
-    placement: &Placement,
-    callers: &Callers,
-    app: &AppId,
-) -> Vec<JobInfo> {
-    let attached = callers
-        .readers
-        .iter()
-        .filter(|(_, reader)| reader.from == *app);
-    let attached = attached.map(|(_, reader)| reader.job).collect();
-    let is_visible = |id| callers.allows(io, ledger, app, JobAction::Watch, id);
-    let jobs = ledger.catalog().unfinished(app, &attached, is_visible);
-    jobs.into_iter()
-        .map(|(id, job)| JobInfo {
-            id: job.record.id.clone(),
-            name: job.record.name.to_string(),
-            key: Some(job.record.key.clone().into()),
-            from: job.record.from.clone(),
-            age_ms: ledger.clock().date(io.now).saturating_sub(job.record.since),
-            state: job.status().state(),
-            progress: job.record.progress().cloned(),
-            quarantined: None,
-            wait_reason: placement
-                .wait_reason(io, ledger, id, job)
+    /// Responds to `NApp.jobs`.
+    pub(in crate::hub) fn list_jobs(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
+        let readers = self.callers.readers.iter();
+        let attached = readers.filter(|(_, reader)| reader.from == *app);
+        let attached = attached.map(|(_, reader)| reader.job).collect();
+        let is_visible = |id| self.allows(io, app, JobAction::Watch, id);
+        let jobs = self.ledger.catalog().unfinished(app, &attached, is_visible);
+        let now = self.ledger.clock().date(io.now);
+        jobs.into_iter()
+            .map(|(id, job)| JobInfo {
+                id: job.record.id.clone(),
+                name: job.record.name.to_string(),
+                key: Some(job.record.key.clone().into()),
+                from: job.record.from.clone(),
+                age_ms: now.saturating_sub(job.record.since),
+                state: job.status().state(),
+                progress: job.record.progress().cloned(),
+                quarantined: None,
+                wait_reason: self
+                    .placement
+                    .wait_reason(io, &self.ledger, id, job)
+                    .map(str::to_owned),
+            })
+            .collect()
+    }
+
+    pub(in crate::hub) fn describe_queues(&self, now: Instant) -> Vec<QueueInfo> {
+        self.ledger
+            .catalog()
+            .names()
+            .map(|name| {
+                let (counts, oldest) = self.ledger.catalog().counts(name);
+                let [queued, delayed, paused, running, succeeded, failed, aborted] = counts;
+                let oldest_age_ms = oldest.map_or(0, |job| {
+                    let due = job.record.since.max(job.record.start_at().unwrap_or(0));
+                    self.ledger.clock().date(now).saturating_sub(due)
+                });
+                let policy = self.ledger.catalog().policy(name);
+                QueueInfo {
+                    name: name.clone().into(),
+                    queued,
+                    delayed,
+                    paused,
+                    running,
+                    succeeded,
+                    failed,
+                    aborted,
+                    oldest_age_ms,
+                    workers: self.placement.workers_of(&self.ledger, name),
+                    is_paused: self.ledger.store().meta.paused.contains(name),
+                    concurrency: policy.and_then(|policy| policy.concurrency),
+                    concurrency_per_key: policy.and_then(|policy| policy.concurrency_per_key),
+                    rate: policy.and_then(|policy| Some(policy.rate?.to_string())),
+                    rate_per_key: policy.and_then(|policy| Some(policy.rate_per_key?.to_string())),
+                    keep_results_ms: Some(millis(self.ledger.config().keep_results).min(MAX_EXACT)),
+                    schedules: self.schedules.describe(name),
+                }
+            })
+            .collect()
+    }
+
+    pub(super) fn describe_job(&self, io: &Io, id: JobId, job: &Job) -> JobRecord {
+        let (record, stage) = (&job.record, job.stage());
+        let operators = record.operators.as_deref().cloned().unwrap_or_default();
+        JobRecord {
+            id: record.id.clone(),
+            name: record.name.clone().into(),
+            key: Some(record.key.clone().into()),
+            from: Some(record.from.clone()),
+            stage,
+            submitted_at: Some(record.since),
+            finished_at: record.at.filter(|_| stage.is_finished()),
+            retry_at: record.at.filter(|_| stage == JobStage::Delayed),
+            place: job.place(),
+            progress: record.progress().cloned(),
+            error: record
+                .error
+                .as_ref()
+                .filter(|_| stage.is_finished())
+                .map(|error| error.text.clone()),
+            // Only a first attempt is ever reserved.
+            attempts: if record.is_unconfirmed() {
+                Vec::new()
+            } else {
+                record.attempts.to_vec()
+            },
+            aborted_by: operators.aborted_by,
+            retried_by: operators.retried_by,
+            is_created: None,
+            priority: record.priority(),
+            start_at: record.start_at(),
+            concurrency_key: record.concurrency_key().map(String::from),
+            batches: record.batches().iter().map(ToString::to_string).collect(),
+            after: record.dependency().map(|after| after.batch.to_string()),
+            wait_reason: self
+                .placement
+                .wait_reason(io, &self.ledger, id, job)
                 .map(str::to_owned),
-        })
-        .collect()
-}
+        }
+    }
 
-pub(in crate::hub) fn queues(
-    ledger: &Ledger,
-    placement: &Placement,
-    schedules: &Schedules,
-    now: Instant,
-) -> Vec<QueueInfo> {
-    ledger
-        .catalog()
-        .names()
-        .map(|name| {
-            let (counts, oldest) = ledger.catalog().counts(name);
-            let [queued, delayed, paused, running, succeeded, failed, aborted] = counts;
-            let oldest_age_ms = oldest.map_or(0, |job| {
-                let due = job.record.since.max(job.record.start_at().unwrap_or(0));
-                ledger.clock().date(now).saturating_sub(due)
+    pub(super) fn serve_locate(
+        &self,
+        io: &mut Io,
+        app: &AppId,
+        Locate { name, keys, .. }: &Locate,
+        request: &RunningId,
+    ) -> Result<(), Unread> {
+        let (mut jobs, mut unread) = (Vec::new(), Vec::new());
+        for key in keys.iter().take(wire::MAX_LOCATE) {
+            let key = access::scoped(io, app, name.clone(), key.clone());
+            let allows = |owner| access::allows_by_key(io, app, JobAction::Watch, &key, owner);
+            let id = match self.ledger.catalog().find(&key) {
+                Ok(found) => {
+                    found.and_then(|(id, job)| allows(Some(&job.record.from)).then_some(id))
+                }
+                // While reads fail, the hash must do: a key that seems unknown would run again elsewhere. A stub names no owner.
+                Err(Unread(ids)) if !self.ledger.can_fetch() && allows(None) => {
+                    ids.first().copied()
+                }
+                Err(Unread(ids)) => {
+                    unread.extend(ids);
+                    continue;
+                }
+            };
+            let state = id.and_then(|id| self.ledger.state(id));
+            jobs.push(match state.map(State::stage) {
+                None => Holding::Unknown,
+                Some(JobStage::Succeeded) => Holding::Succeeded,
+                Some(stage) if stage.is_finished() => Holding::Ended,
+                Some(_) => Holding::Active,
             });
-            let policy = ledger.catalog().policy(name);
-            QueueInfo {
-                name: name.clone().into(),
-                queued,
-                delayed,
-                paused,
-                running,
-                succeeded,
-                failed,
-                aborted,
-                oldest_age_ms,
-                workers: placement.workers_of(ledger, name),
-                is_paused: ledger.store().meta.paused.contains(name),
-                concurrency: policy.and_then(|policy| policy.concurrency),
-                concurrency_per_key: policy.and_then(|policy| policy.concurrency_per_key),
-                rate: policy.and_then(|policy| Some(policy.rate?.to_string())),
-                rate_per_key: policy.and_then(|policy| Some(policy.rate_per_key?.to_string())),
-                keep_results_ms: Some(millis(ledger.config().keep_results).min(MAX_EXACT)),
-                schedules: schedules.describe(name),
-            }
-        })
-        .collect()
-}
-
-pub(super) fn describe(
-    io: &Io,
-    ledger: &Ledger,
-    placement: &Placement,
-    id: JobId,
-    job: &Job,
-) -> JobRecord {
-    let (record, stage) = (&job.record, job.stage());
-    let operators = record.operators.as_deref().cloned().unwrap_or_default();
-    JobRecord {
-        id: record.id.clone(),
-        name: record.name.clone().into(),
-        key: Some(record.key.clone().into()),
-        from: Some(record.from.clone()),
-        stage,
-        submitted_at: Some(record.since),
-        finished_at: record.at.filter(|_| stage.is_finished()),
-        retry_at: record.at.filter(|_| stage == JobStage::Delayed),
-        place: job.place(),
-        progress: record.progress().cloned(),
-        error: record
-            .error
-            .as_ref()
-            .filter(|_| stage.is_finished())
-            .map(|error| error.text.clone()),
-        // Only a first attempt is ever reserved.
-        attempts: if record.is_unconfirmed() {
-            Vec::new()
-        } else {
-            record.attempts.to_vec()
-        },
-        aborted_by: operators.aborted_by,
-        retried_by: operators.retried_by,
-        is_created: None,
-        priority: record.priority(),
-        start_at: record.start_at(),
-        concurrency_key: record.concurrency_key().map(String::from),
-        batches: record.batches().iter().map(ToString::to_string).collect(),
-        after: record.dependency().map(|after| after.batch.to_string()),
-        wait_reason: placement
-            .wait_reason(io, ledger, id, job)
-            .map(str::to_owned),
+        }
+        Unread::check(unread)?;
+        let is_accepting = self.ledger.check_store().is_ok();
+        io.respond(
+            request,
+            Answer::ok(wire::encode(&Located {
+                is_accepting,
+                jobs,
+                free: None,
+            })),
+        );
+        Ok(())
     }
 }
 
@@ -230,44 +257,4 @@ pub(super) fn unknowns(
             .is_some_and(|name| !ledger.catalog().has_name(name)),
         query.batch.as_deref().is_some_and(is_missing),
     )
-}
-
-pub(super) fn locate(
-    io: &mut Io,
-    ledger: &Ledger,
-    app: &AppId,
-    Locate { name, keys, .. }: &Locate,
-    request: &RunningId,
-) -> Result<(), Unread> {
-    let (mut jobs, mut unread) = (Vec::new(), Vec::new());
-    for key in keys.iter().take(wire::MAX_LOCATE) {
-        let key = access::scoped(io, app, name.clone(), key.clone());
-        let allows = |owner| access::allows_by_key(io, app, JobAction::Watch, &key, owner);
-        let id = match ledger.catalog().find(&key) {
-            Ok(found) => found.and_then(|(id, job)| allows(Some(&job.record.from)).then_some(id)),
-            // While reads fail, the hash must do: a key that seems unknown would run again elsewhere. A stub names no owner.
-            Err(Unread(ids)) if !ledger.can_fetch() && allows(None) => ids.first().copied(),
-            Err(Unread(ids)) => {
-                unread.extend(ids);
-                continue;
-            }
-        };
-        jobs.push(match id.and_then(|id| ledger.state(id)).map(State::stage) {
-            None => Holding::Unknown,
-            Some(JobStage::Succeeded) => Holding::Succeeded,
-            Some(stage) if stage.is_finished() => Holding::Ended,
-            Some(_) => Holding::Active,
-        });
-    }
-    Unread::check(unread)?;
-    let is_accepting = ledger.check_store().is_ok();
-    io.respond(
-        request,
-        Answer::ok(wire::encode(&Located {
-            is_accepting,
-            jobs,
-            free: None,
-        })),
-    );
-    Ok(())
 }

@@ -3,17 +3,15 @@
 use nacp_link::{Answer, JobAction};
 use nacp_proto::AppId;
 
-use super::{control, options, queries};
+use super::queries;
 use crate::history::{JobQuery, JobStage};
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::catalog::{Job, MAX_SCANNED, Order, Outline};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::hub::ledger::Ledger;
-use crate::hub::placement::Placement;
 use crate::hub::rights::{check_priority, is_countable, may_manage};
-use crate::hub::transitions::lifecycle;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::record::Verdict;
@@ -25,6 +23,169 @@ const MAX_APPLIED: u64 = 1000;
 
 /// Added to a range in the second pass of a retry. JavaScript represents the sum exactly.
 const SECOND_PASS: u64 = 1 << 52;
+
+impl Hub {
+    pub(super) fn select_step(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        select: &Select,
+    ) -> Result<Selected, Unserved> {
+        let action = select.action;
+        if select.priority.is_some() != (action == Action::Prioritize) {
+            let error = "`priority` belongs to the action `prioritize`, which needs it";
+            return Err(failure::bad_argument(&error).into());
+        }
+        // Deleting is how an operator makes room in a full store.
+        if (action != Action::Delete || self.ledger.is_closed())
+            && let Err(refusal) = self.ledger.check_store()
+        {
+            let step = self.abort_oversized(io, app, select).ok_or(refusal)?;
+            if !select.is_dry_run {
+                return Ok(step);
+            }
+        }
+        let query = query_of(select)?;
+        let mut step = Selected::default();
+        if !query.stages.is_empty() {
+            step = self.select_range(io, app, select, &query)?;
+        }
+        let is_empty = step == Selected::default() && select.range.is_none();
+        (step.is_unknown_name, step.is_unknown_batch) =
+            queries::unknowns(io, &self.ledger, app, &query, is_empty);
+        Ok(step)
+    }
+
+    /// Aborts the selected jobs whose values a failing store may have no room for, if there are any. The others follow once it
+    /// has recovered, since their outcomes need space.
+    fn abort_oversized(&mut self, io: &mut Io, app: &AppId, select: &Select) -> Option<Selected> {
+        let query = query_of(select)
+            .ok()
+            .filter(|it| select.action == Action::Abort && !it.stages.is_empty())?;
+        let [from, to] = select
+            .range
+            .unwrap_or_else(|| [0, self.ledger.store().last_job() + 1]);
+        let (now, mut step) = (self.ledger.clock().date(io.now), Selected::default());
+        for id in self.ledger.store().blocking_jobs() {
+            let is_selected = self
+                .ledger
+                .catalog()
+                .candidates(&query, now, id..JobId(id.0 + 1), Order::OldestFirst)
+                .any(|(_, job)| job.is_some());
+            if is_selected && (from..to).contains(&id.0) && self.ledger.has_oversized(id) {
+                self.select_job(io, id, app, select, &query, &mut step)
+                    .ok()?;
+            }
+        }
+        (step.applied > 0).then(|| Selected {
+            applied: step.applied,
+            range: Some([from, to]),
+            ..Selected::default()
+        })
+    }
+
+    fn select_range(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        select: &Select,
+        query: &JobQuery,
+    ) -> Result<Selected, Unserved> {
+        let (action, mut step) = (select.action, Selected::default());
+        let order = order_of(action);
+        // The response waits for a write, so a step in a full store must free as much as it can.
+        let is_limited = !select.is_dry_run && !self.ledger.store().is_write_failing();
+        let ([from, to], jobs) = step_candidates(io, &self.ledger, select, query);
+        let jobs: Vec<_> = jobs.collect();
+        // A step begins with these records, and ends at the first other that is not in memory.
+        let most = if is_limited {
+            MAX_APPLIED as usize
+        } else {
+            MAX_SCANNED
+        };
+        let matches = jobs
+            .iter()
+            .filter_map(|(id, _, is_match)| is_match.then_some(*id));
+        self.ledger.catalog().require(matches.take(most))?;
+        for (scanned, (id, offset, is_match)) in jobs.into_iter().enumerate() {
+            let is_full = step.applied == MAX_APPLIED && is_limited;
+            let is_done = match is_full || scanned == MAX_SCANNED {
+                false if is_match => self.select_job(io, id, app, select, query, &mut step),
+                false => Ok(()),
+                true => Err(None),
+            };
+            match is_done {
+                Ok(()) => continue,
+                Err(Some(refusal)) if step == Selected::default() => return Err(refusal.into()),
+                Err(_) if order == Order::NewestFirst => step.range = Some([from, id.0 + 1]),
+                Err(_) => step.range = Some([id.0 + offset, to + offset]),
+            }
+            break;
+        }
+        if step.applied > 0 && !select.is_dry_run {
+            let (batch, job) = (query.batch.as_deref(), query.name.as_deref());
+            tracing::info!(?action, batch, job, jobs = step.applied, by = %app, "applying an action to a selection");
+        }
+        Ok(step)
+    }
+
+    fn select_job(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        app: &AppId,
+        select: &Select,
+        query: &JobQuery,
+        step: &mut Selected,
+    ) -> Result<(), Option<Answer>> {
+        let Some((_, job)) = self.ledger.catalog().matching(id, query).or(Err(None))? else {
+            return Ok(());
+        };
+        let (record, key) = (&job.record, query.key.as_deref());
+        if !self.allows_with_key(io, app, JobAction::Watch, id, key) {
+            step.denied += u64::from(is_countable(io, app, query, job));
+            return Ok(());
+        }
+        let is_allowed = match select.action {
+            Action::Retry => self.callers.may_retry(io, &self.ledger, app, id, key),
+            Action::Abort | Action::Prioritize | Action::Start => {
+                self.allows_with_key(io, app, JobAction::Control, id, key)
+            }
+            // The outcome is what keeps another app's job from running twice.
+            Action::Delete => may_manage(io, app, record),
+        };
+        if !is_allowed {
+            step.denied += 1;
+            return Ok(());
+        }
+        let can_run = || {
+            self.ledger.check_name(&record.name).is_ok() && self.ledger.check_revival(id).is_ok()
+        };
+        if !has_effect(select.action, job) || (select.action == Action::Retry && !can_run()) {
+            step.skipped += 1;
+            return Ok(());
+        }
+        if let Some(priority) = select.priority {
+            check_priority(io, app, &record.name, priority)?;
+        }
+        let priority = select.priority.unwrap_or(0);
+        match select.action {
+            _ if select.is_dry_run => {}
+            Action::Retry => {
+                let bytes = record.size(Field::Argument) as usize;
+                self.ledger
+                    .check_capacity(&record.from, &record.name, bytes)?;
+                self.revive(io, id, app, select.from_start);
+            }
+            Action::Abort => self.abort_job(io, id, app),
+            Action::Delete => self.ledger.discard(io, id),
+            Action::Start => self.start_now(io, id),
+            Action::Prioritize => self.set_priority(io, id, priority),
+        }
+        step.applied += 1;
+        Ok(())
+    }
+}
 
 /// Returns whether an action is meant for jobs in this stage.
 const fn selects(action: Action, stage: JobStage) -> bool {
@@ -67,73 +228,6 @@ const fn order_of(action: Action) -> Order {
     }
 }
 
-pub(super) fn select_step(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-    select: &Select,
-) -> Result<Selected, Unserved> {
-    let action = select.action;
-    if select.priority.is_some() != (action == Action::Prioritize) {
-        let error = "`priority` belongs to the action `prioritize`, which needs it";
-        return Err(failure::bad_argument(&error).into());
-    }
-    // Deleting is how an operator makes room in a full store.
-    if (action != Action::Delete || ledger.is_closed())
-        && let Err(refusal) = ledger.check_store()
-    {
-        let step = abort_oversized(io, ledger, placement, callers, app, select).ok_or(refusal)?;
-        if !select.is_dry_run {
-            return Ok(step);
-        }
-    }
-    let query = query_of(select)?;
-    let mut step = Selected::default();
-    if !query.stages.is_empty() {
-        step = select_range(io, ledger, placement, callers, app, select, &query)?;
-    }
-    let is_empty = step == Selected::default() && select.range.is_none();
-    (step.is_unknown_name, step.is_unknown_batch) =
-        queries::unknowns(io, ledger, app, &query, is_empty);
-    Ok(step)
-}
-
-/// Aborts the selected jobs whose values a failing store may have no room for, if there are any. The others follow once it
-/// has recovered, since their outcomes need space.
-fn abort_oversized(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-    select: &Select,
-) -> Option<Selected> {
-    let query = query_of(select)
-        .ok()
-        .filter(|it| select.action == Action::Abort && !it.stages.is_empty())?;
-    let [from, to] = select
-        .range
-        .unwrap_or_else(|| [0, ledger.store().last_job() + 1]);
-    let (now, mut step) = (ledger.clock().date(io.now), Selected::default());
-    for id in ledger.store().blocking_jobs() {
-        let is_selected = ledger
-            .catalog()
-            .candidates(&query, now, id..JobId(id.0 + 1), Order::OldestFirst)
-            .any(|(_, job)| job.is_some());
-        if is_selected && (from..to).contains(&id.0) && ledger.has_oversized(id) {
-            let request = (app, select, &query);
-            select_job(io, ledger, placement, callers, id, request, &mut step).ok()?;
-        }
-    }
-    (step.applied > 0).then(|| Selected {
-        applied: step.applied,
-        range: Some([from, to]),
-        ..Selected::default()
-    })
-}
-
 /// Returns a step's range, and its candidates with the offset of their pass and whether their outlines match.
 fn step_candidates(
     io: &Io,
@@ -161,106 +255,4 @@ fn step_candidates(
     };
     let offsets = [0].into_iter().chain(has_passes.then_some(SECOND_PASS));
     ([from, to], offsets.flat_map(pass).take(MAX_SCANNED + 1))
-}
-
-fn select_range(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-    select: &Select,
-    query: &JobQuery,
-) -> Result<Selected, Unserved> {
-    let (action, mut step) = (select.action, Selected::default());
-    let order = order_of(action);
-    // The response waits for a write, so a step in a full store must free as much as it can.
-    let is_limited = !select.is_dry_run && !ledger.store().is_write_failing();
-    let ([from, to], jobs) = step_candidates(io, ledger, select, query);
-    let jobs: Vec<_> = jobs.collect();
-    // A step begins with these records, and ends at the first other that is not in memory.
-    let most = if is_limited {
-        MAX_APPLIED as usize
-    } else {
-        MAX_SCANNED
-    };
-    let matches = jobs
-        .iter()
-        .filter_map(|(id, _, is_match)| is_match.then_some(*id));
-    ledger.catalog().require(matches.take(most))?;
-    let request = (app, select, query);
-    for (scanned, (id, offset, is_match)) in jobs.into_iter().enumerate() {
-        let is_full = step.applied == MAX_APPLIED && is_limited;
-        let is_done = match is_full || scanned == MAX_SCANNED {
-            false if is_match => select_job(io, ledger, placement, callers, id, request, &mut step),
-            false => Ok(()),
-            true => Err(None),
-        };
-        match is_done {
-            Ok(()) => continue,
-            Err(Some(refusal)) if step == Selected::default() => return Err(refusal.into()),
-            Err(_) if order == Order::NewestFirst => step.range = Some([from, id.0 + 1]),
-            Err(_) => step.range = Some([id.0 + offset, to + offset]),
-        }
-        break;
-    }
-    if step.applied > 0 && !select.is_dry_run {
-        let (batch, job) = (query.batch.as_deref(), query.name.as_deref());
-        tracing::info!(?action, batch, job, jobs = step.applied, by = %app, "applying an action to a selection");
-    }
-    Ok(step)
-}
-
-fn select_job(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    (app, select, query): (&AppId, &Select, &JobQuery),
-    step: &mut Selected,
-) -> Result<(), Option<Answer>> {
-    let Some((_, job)) = ledger.catalog().matching(id, query).or(Err(None))? else {
-        return Ok(());
-    };
-    let (record, key) = (&job.record, query.key.as_deref());
-    if !callers.allows_with_key(io, ledger, app, JobAction::Watch, id, key) {
-        step.denied += u64::from(is_countable(io, app, query, job));
-        return Ok(());
-    }
-    let is_allowed = match select.action {
-        Action::Retry => callers.may_retry(io, ledger, app, id, key),
-        Action::Abort | Action::Prioritize | Action::Start => {
-            callers.allows_with_key(io, ledger, app, JobAction::Control, id, key)
-        }
-        // The outcome is what keeps another app's job from running twice.
-        Action::Delete => may_manage(io, app, record),
-    };
-    if !is_allowed {
-        step.denied += 1;
-        return Ok(());
-    }
-    let can_run = || ledger.check_name(&record.name).is_ok() && ledger.check_revival(id).is_ok();
-    if !has_effect(select.action, job) || (select.action == Action::Retry && !can_run()) {
-        step.skipped += 1;
-        return Ok(());
-    }
-    if let Some(priority) = select.priority {
-        check_priority(io, app, &record.name, priority)?;
-    }
-    let priority = select.priority.unwrap_or(0);
-    match select.action {
-        _ if select.is_dry_run => {}
-        Action::Retry => {
-            let bytes = record.size(Field::Argument) as usize;
-            ledger.check_capacity(&record.from, &record.name, bytes)?;
-            lifecycle::revive(io, ledger, placement, callers, id, app, select.from_start);
-        }
-        Action::Abort => control::abort(io, ledger, placement, callers, id, app),
-        Action::Delete => ledger.discard(io, id),
-        Action::Start => options::start_now(io, ledger, placement, callers, id),
-        Action::Prioritize => options::set_priority(io, ledger, placement, callers, id, priority),
-    }
-    step.applied += 1;
-    Ok(())
 }

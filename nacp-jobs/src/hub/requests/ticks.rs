@@ -5,21 +5,134 @@ use std::collections::BTreeMap;
 use nacp_link::Answer;
 use nacp_proto::Text;
 
-use super::admission;
 use crate::failure;
+use crate::hub::Hub;
 use crate::hub::attempts::Channel;
-use crate::hub::callers::Callers;
 use crate::hub::catalog::{Job, Unread};
 use crate::hub::deferred::{Lane, Task, Unserved};
 use crate::hub::job::record::error_text;
 use crate::hub::ledger::Ledger;
-use crate::hub::placement::Placement;
-use crate::hub::schedules::{Cursor, Entry, Schedules};
+use crate::hub::schedules::{Cursor, Entry};
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
-use crate::schedule::{HubSchedule, ScheduleError, tick_key};
+use crate::schedule::{HubSchedule, tick_key};
 
-pub(in crate::hub) fn unknown(id: &str) -> Answer {
+impl Hub {
+    pub(super) fn pause_schedule(&mut self, io: &Io, id: &str, is_paused: bool) {
+        let now = self.ledger.clock().certain_date(io.now);
+        if let Some(cursor) = self.schedules.set_paused(id, is_paused, now) {
+            self.ledger.save_cursor(id, Some(cursor));
+        }
+    }
+
+    /// Makes one job beside the ticks. Like them, it does not overlap the schedule's previous job.
+    pub(super) fn start_schedule(&mut self, io: &mut Io, id: &str) -> Result<JobId, Unserved> {
+        let entry = self.schedules.get(id).ok_or_else(|| unknown(id))?;
+        let schedule = entry.schedule.clone();
+        let key = job_key(&schedule, self.ledger.clock().date(io.now), "+extra");
+        let same = self.ledger.catalog().find(&key)?.map(|(_, job)| job);
+        if let Some(job) = unfinished_job(&self.ledger, &entry.cursor).or(same) {
+            return Err(Answer::rejected(&format!(
+                "the schedule's job `{}` has not finished: wait for it, or abort it",
+                job.record.key
+            ))
+            .into());
+        }
+        let job = self.submit_own(io, key, &schedule)?;
+        if let Some(cursor) = self.schedules.note_extra(id, job) {
+            self.ledger.save_cursor(id, Some(cursor));
+        }
+        Ok(job)
+    }
+
+    pub(in crate::hub) fn reload_schedules(&mut self, io: &Io) {
+        let cursors = self.schedules.take_cursors();
+        self.load_schedules(io, cursors);
+    }
+
+    pub(in crate::hub) fn load_schedules(&mut self, io: &Io, stored: BTreeMap<String, Cursor>) {
+        let now = self.ledger.clock().certain_date(io.now);
+        let configured = &self.ledger.config().schedules;
+        for (id, cursor) in self.schedules.load(configured, stored, now) {
+            self.ledger.save_cursor(&id, cursor.as_ref());
+        }
+    }
+
+    pub(in crate::hub) fn handle_due_schedules(&mut self, io: &mut Io) {
+        if !self.ledger.deferred().is_busy(&Lane::Ticks)
+            && let Err(Unread(jobs)) = self.make_ticks(io)
+        {
+            self.ledger.defer(io, Lane::Ticks, Task::Ticks, jobs);
+        }
+    }
+
+    pub(super) fn make_ticks(&mut self, io: &mut Io) -> Result<(), Unread> {
+        let now = self.ledger.clock().certain_date(io.now);
+        if self.schedules.note_date(now) {
+            self.reload_schedules(io);
+        }
+        while let Some(mut entry) = self.schedules.pop_due(now) {
+            match self.make_tick(io, &mut entry, now) {
+                Ok(()) => {
+                    // In the same write as the job, since the key does not outlive the job's retention.
+                    self.ledger
+                        .save_cursor(&entry.schedule.id, Some(&entry.cursor));
+                    self.schedules.insert(entry.schedule, entry.cursor);
+                }
+                Err(Unserved::Refused(refusal)) => {
+                    let error = error_text(&refusal).unwrap_or_default();
+                    self.schedules.postpone(entry, now, &error);
+                }
+                Err(Unserved::Unread(unread)) => {
+                    self.schedules.put_back(entry, now);
+                    return Err(unread);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes or skips the latest tick that is due, and moves the cursor to it.
+    fn make_tick(&mut self, io: &mut Io, entry: &mut Entry, now: u64) -> Result<(), Unserved> {
+        let tick = entry.tick(now);
+        let (schedule, cursor) = (&entry.schedule, &mut entry.cursor);
+        let attempt = cursor.job().and_then(|job| self.placement.attempt(job));
+        if attempt
+            .is_some_and(|it| !it.is_witnessed && !matches!(it.channel, Channel::Preparing { .. }))
+        {
+            let error = "the previous job may have finished while no hub was running";
+            return Err(Answer::rejected(error).into());
+        }
+        let mut key = job_key(schedule, tick, "");
+        // Keys are predictable, and a caller must not be able to cancel a tick by taking one.
+        let found = self.ledger.catalog().find(&key)?;
+        if found.is_some_and(|(_, job)| job.record.from != *io.node.app_id()) {
+            let suffix = format!("+{:012x}", self.ledger.store().run);
+            key = job_key(schedule, tick, &suffix);
+        }
+        let is_busy = unfinished_job(&self.ledger, cursor).is_some();
+        // A tick comes again only if the clock has been set back.
+        let is_repeated = cursor.last.is_some_and(|(last, _)| last == tick);
+        if is_busy || is_repeated || self.ledger.catalog().find(&key)?.is_some() {
+            cursor.skipped += 1;
+            if cursor.skipped.is_power_of_two() {
+                tracing::warn!(
+                    schedule = schedule.id,
+                    total = cursor.skipped,
+                    is_busy,
+                    "skipping a tick"
+                );
+            }
+        } else {
+            let job = self.submit_own(io, key, schedule)?;
+            cursor.last = Some((tick, job.0));
+        }
+        cursor.date = tick;
+        Ok(())
+    }
+}
+
+pub(super) fn unknown(id: &str) -> Answer {
     failure::not_found(format!("the hub has no schedule `{id:.128}`"))
 }
 
@@ -31,172 +144,8 @@ fn job_key(schedule: &HubSchedule, tick: u64, suffix: &str) -> JobKey {
     }
 }
 
-pub(in crate::hub) fn set_schedules(
-    io: &Io,
-    ledger: &mut Ledger,
-    schedules: &mut Schedules,
-    configured: Vec<HubSchedule>,
-) -> Result<(), ScheduleError> {
-    ledger.config().check_schedules(&configured)?;
-    if !ledger.is_closed() {
-        ledger.set_schedules(configured);
-        reload_schedules(io, ledger, schedules);
-    }
-    Ok(())
-}
-
-pub(super) fn pause_schedule(
-    io: &Io,
-    ledger: &mut Ledger,
-    schedules: &mut Schedules,
-    id: &str,
-    is_paused: bool,
-) {
-    let now = ledger.clock().certain_date(io.now);
-    if let Some(cursor) = schedules.set_paused(id, is_paused, now) {
-        ledger.save_cursor(id, Some(cursor));
-    }
-}
-
-/// Makes one job beside the ticks. Like them, it does not overlap the schedule's previous job.
-pub(super) fn start_schedule(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    schedules: &mut Schedules,
-    id: &str,
-) -> Result<JobId, Unserved> {
-    let entry = schedules.get(id).ok_or_else(|| unknown(id))?;
-    let schedule = entry.schedule.clone();
-    let key = job_key(&schedule, ledger.clock().date(io.now), "+extra");
-    let same = ledger.catalog().find(&key)?.map(|(_, job)| job);
-    if let Some(job) = unfinished_job(ledger, &entry.cursor).or(same) {
-        return Err(Answer::rejected(&format!(
-            "the schedule's job `{}` has not finished: wait for it, or abort it",
-            job.record.key
-        ))
-        .into());
-    }
-    let job = admission::submit_own(io, ledger, placement, callers, key, &schedule)?;
-    if let Some(cursor) = schedules.note_extra(id, job) {
-        ledger.save_cursor(id, Some(cursor));
-    }
-    Ok(job)
-}
-
 /// Returns a schedule's newest job, unless it has an outcome. One that is being committed precedes the next write.
 fn unfinished_job<'a>(ledger: &'a Ledger, cursor: &Cursor) -> Option<&'a Job> {
     let job = ledger.job(cursor.job()?);
     job.filter(|job| job.state().verdict().is_none())
-}
-
-pub(in crate::hub) fn reload_schedules(io: &Io, ledger: &mut Ledger, schedules: &mut Schedules) {
-    let cursors = schedules.take_cursors();
-    load_schedules(io, ledger, schedules, cursors);
-}
-
-pub(in crate::hub) fn load_schedules(
-    io: &Io,
-    ledger: &mut Ledger,
-    schedules: &mut Schedules,
-    stored: BTreeMap<String, Cursor>,
-) {
-    let now = ledger.clock().certain_date(io.now);
-    for (id, cursor) in schedules.load(&ledger.config().schedules, stored, now) {
-        ledger.save_cursor(&id, cursor.as_ref());
-    }
-}
-
-pub(in crate::hub) fn handle_due(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    schedules: &mut Schedules,
-) {
-    if !ledger.deferred().is_busy(&Lane::Ticks)
-        && let Err(Unread(jobs)) = make_ticks(io, ledger, placement, callers, schedules)
-    {
-        ledger.defer(io, Lane::Ticks, Task::Ticks, jobs);
-    }
-}
-
-pub(super) fn make_ticks(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    schedules: &mut Schedules,
-) -> Result<(), Unread> {
-    let now = ledger.clock().certain_date(io.now);
-    if schedules.note_date(now) {
-        reload_schedules(io, ledger, schedules);
-    }
-    while let Some(mut entry) = schedules.pop_due(now) {
-        match make_tick(io, ledger, placement, callers, &mut entry, now) {
-            Ok(()) => {
-                // In the same write as the job, since the key does not outlive the job's retention.
-                ledger.save_cursor(&entry.schedule.id, Some(&entry.cursor));
-                schedules.insert(entry.schedule, entry.cursor);
-            }
-            Err(Unserved::Refused(refusal)) => {
-                let error = error_text(&refusal).unwrap_or_default();
-                schedules.postpone(entry, now, &error);
-            }
-            Err(Unserved::Unread(unread)) => {
-                schedules.put_back(entry, now);
-                return Err(unread);
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Makes or skips the latest tick that is due, and moves the cursor to it.
-fn make_tick(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    entry: &mut Entry,
-    now: u64,
-) -> Result<(), Unserved> {
-    let tick = entry.tick(now);
-    let (schedule, cursor) = (&entry.schedule, &mut entry.cursor);
-    let attempt = cursor.job().and_then(|job| placement.attempt(job));
-    if attempt
-        .is_some_and(|it| !it.is_witnessed && !matches!(it.channel, Channel::Preparing { .. }))
-    {
-        let error = "the previous job may have finished while no hub was running";
-        return Err(Answer::rejected(error).into());
-    }
-    let mut key = job_key(schedule, tick, "");
-    // Keys are predictable, and a caller must not be able to cancel a tick by taking one.
-    if ledger
-        .catalog()
-        .find(&key)?
-        .is_some_and(|(_, job)| job.record.from != *io.node.app_id())
-    {
-        key = job_key(schedule, tick, &format!("+{:012x}", ledger.store().run));
-    }
-    let is_busy = unfinished_job(ledger, cursor).is_some();
-    // A tick comes again only if the clock has been set back.
-    let is_repeated = cursor.last.is_some_and(|(last, _)| last == tick);
-    if is_busy || is_repeated || ledger.catalog().find(&key)?.is_some() {
-        cursor.skipped += 1;
-        if cursor.skipped.is_power_of_two() {
-            tracing::warn!(
-                schedule = schedule.id,
-                total = cursor.skipped,
-                is_busy,
-                "skipping a tick"
-            );
-        }
-    } else {
-        let job = admission::submit_own(io, ledger, placement, callers, key, schedule)?;
-        cursor.last = Some((tick, job.0));
-    }
-    cursor.date = tick;
-    Ok(())
 }

@@ -3,66 +3,54 @@
 use nacp_link::{Answer, RunningId, Tell};
 use nacp_proto::Payload;
 
-use super::{lifecycle, timeouts};
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::job::state::{Input, State};
-use crate::hub::ledger::Ledger;
-use crate::hub::placement::Placement;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::wire::Status;
 
-pub(in crate::hub) fn handle_progress(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &Callers,
-    id: JobId,
-    update: &Payload,
-) {
-    if let Some(update) = placement.relay_progress(io, callers, id, update) {
-        ledger.note_progress(id, update);
-    }
-}
-
-pub(in crate::hub) fn handle_told(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    (what, payload): (Tell, &Payload),
-    receipt: &RunningId,
-) {
-    match what {
-        Tell::State => {
-            let status = payload.decode().unwrap_or_default();
-            handle_status(io, ledger, placement, callers, id, status);
-            io.respond(receipt, Answer::ok(Payload::empty()));
+impl Hub {
+    pub(in crate::hub) fn handle_progress(&mut self, io: &mut Io, id: JobId, update: &Payload) {
+        if let Some(update) = self.placement.relay_progress(io, &self.callers, id, update) {
+            self.ledger.note_progress(id, update);
         }
-        Tell::Part => placement.handle_part(io, ledger, callers, id, payload, receipt),
     }
-}
 
-fn handle_status(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    status: Status,
-) {
-    let Some(has_arrived) = placement.handle_status(id, &status) else {
-        return;
-    };
-    // The time that its inputs took to arrive was not the handler's.
-    if has_arrived {
-        timeouts::restart_timeout(io, ledger, placement, callers, id);
+    pub(in crate::hub) fn handle_told(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        what: Tell,
+        payload: &Payload,
+        receipt: &RunningId,
+    ) {
+        match what {
+            Tell::State => {
+                let status = payload.decode().unwrap_or_default();
+                self.handle_status(io, id, status);
+                io.respond(receipt, Answer::ok(Payload::empty()));
+            }
+            Tell::Part => {
+                let callers = &mut self.callers;
+                self.placement
+                    .handle_part(io, &self.ledger, callers, id, payload, receipt)
+            }
+        }
     }
-    if status.is_paused {
-        lifecycle::apply(io, ledger, placement, callers, id, Input::Pause);
-    } else if ledger.state(id) == Some(State::Paused) {
-        timeouts::restart_timeout(io, ledger, placement, callers, id);
-        lifecycle::apply(io, ledger, placement, callers, id, Input::Resume);
+
+    fn handle_status(&mut self, io: &mut Io, id: JobId, status: Status) {
+        let Some(has_arrived) = self.placement.handle_status(id, &status) else {
+            return;
+        };
+        // The time that its inputs took to arrive was not the handler's.
+        if has_arrived {
+            self.restart_timeout(io, id);
+        }
+        if status.is_paused {
+            self.apply(io, id, Input::Pause);
+        } else if self.ledger.state(id) == Some(State::Paused) {
+            self.restart_timeout(io, id);
+            self.apply(io, id, Input::Resume);
+        }
     }
 }

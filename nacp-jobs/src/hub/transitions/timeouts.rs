@@ -4,197 +4,142 @@ use std::time::Duration;
 
 use nacp_proto::AppId;
 
-use super::{ending, lifecycle};
 use crate::failure::TIMEOUT_EXCEEDED;
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::clock::millis;
 use crate::hub::job::blame::Cause;
 use crate::hub::job::state::{Input, State};
-use crate::hub::ledger::Ledger;
 use crate::hub::pending::Commit;
-use crate::hub::placement::Placement;
-use crate::hub::timers::Timers;
 use crate::ids::JobId;
 use crate::io::Io;
 
-/// Gives a running attempt its whole time again.
-pub(super) fn restart_timeout(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-) {
-    extend_timeout(io, ledger, placement, callers, id, u64::MAX);
-}
-
-pub(in crate::hub) fn extend_timeouts(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    outage: u64,
-) {
-    for id in placement.attempts().jobs() {
-        extend_timeout(io, ledger, placement, callers, id, outage);
+impl Hub {
+    /// Gives a running attempt its whole time again.
+    pub(super) fn restart_timeout(&mut self, io: &mut Io, id: JobId) {
+        self.extend_timeout(io, id, u64::MAX);
     }
-}
 
-/// Applies a reloaded timeout to an attempt that has had another. It counts from now, as after a resume.
-pub(in crate::hub) fn change_timeout(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    before: Option<Duration>,
-) {
-    let (timeout, state) = (ledger.timeout_of(id), ledger.state(id));
-    if timeout == before || placement.attempt(id).is_none() {
-        return;
-    }
-    match (state, timeout) {
-        (Some(State::Starting), _) | (Some(State::Stopping), Some(_)) => {}
-        // Without a timeout, nothing would end the wait for it.
-        (Some(State::Stopping), None) => {
-            placement.expect_lingering(io, ledger, id);
-            give_up_overdue(io, ledger, placement, callers, id);
+    pub(in crate::hub) fn extend_timeouts(&mut self, io: &mut Io, outage: u64) {
+        for id in self.placement.attempts().jobs() {
+            self.extend_timeout(io, id, outage);
         }
-        (_, Some(_)) => restart_timeout(io, ledger, placement, callers, id),
-        (_, None) => {
-            placement.set_due(id, None);
-            if !lifecycle::apply(io, ledger, placement, callers, id, Input::Excuse)
-                && state == Some(State::Running)
-            {
-                ledger.enter(io, id, State::Running, None);
+    }
+
+    /// Applies a reloaded timeout to an attempt that has had another. It counts from now, as after a resume.
+    pub(in crate::hub) fn change_timeout(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        before: Option<Duration>,
+    ) {
+        let (timeout, state) = (self.ledger.timeout_of(id), self.ledger.state(id));
+        if timeout == before || self.placement.attempt(id).is_none() {
+            return;
+        }
+        match (state, timeout) {
+            (Some(State::Starting), _) | (Some(State::Stopping), Some(_)) => {}
+            // Without a timeout, nothing would end the wait for it.
+            (Some(State::Stopping), None) => {
+                self.placement.expect_lingering(io, &self.ledger, id);
+                self.give_up_overdue(io, id);
+            }
+            (_, Some(_)) => self.restart_timeout(io, id),
+            (_, None) => {
+                self.placement.set_due(id, None);
+                if !self.apply(io, id, Input::Excuse) && state == Some(State::Running) {
+                    self.ledger.enter(io, id, State::Running, None);
+                }
             }
         }
     }
-}
 
-/// Gives an attempt back so many milliseconds, as far as it has used them.
-pub(in crate::hub) fn extend_timeout(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    outage: u64,
-) {
-    let state = ledger.state(id);
-    let whole = match state {
-        Some(State::Stopping) => Some(ledger.config().stop_timeout),
-        _ => ledger.timeout_of(id),
-    };
-    let (Some(whole), Some(attempt)) = (whole, placement.attempt(id)) else {
-        return;
-    };
-    let due = attempt.due.unwrap_or(0).saturating_add(outage);
-    let due = due.min(ledger.clock().after(io, whole));
-    placement.set_due(id, Some(due));
-    if state == Some(State::Running) {
-        ledger.enter(io, id, State::Running, Some(due));
-    } else if due > ledger.now(io) {
-        lifecycle::apply(io, ledger, placement, callers, id, Input::Excuse);
-    }
-}
-
-/// Call it before timers fire. While the hub was frozen, it could neither hear a result nor store a checkpoint.
-pub(in crate::hub) fn excuse_stall(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    timers: &mut Timers,
-) {
-    if let Some(stall) = timers.take_stall(ledger.now(io)) {
-        extend_timeouts(io, ledger, placement, callers, stall);
-    }
-}
-
-/// Acts on a worker's response to `NApp.lease`, which follows all that it had sent. It was unheard for `outage`.
-pub(super) fn review_timeouts(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-    outage: u64,
-) {
-    if ledger
-        .config()
-        .jobs
-        .iter()
-        .all(|job| job.attempt_timeout.is_none())
-    {
-        return;
-    }
-    for id in placement.attempts_of(app) {
-        let (Some(timeout), Some(attempt)) = (ledger.timeout_of(id), placement.attempt(id)) else {
-            continue;
+    /// Gives an attempt back so many milliseconds, as far as it has used them.
+    pub(in crate::hub) fn extend_timeout(&mut self, io: &mut Io, id: JobId, outage: u64) {
+        let state = self.ledger.state(id);
+        let whole = match state {
+            Some(State::Stopping) => Some(self.ledger.config().stop_timeout),
+            _ => self.ledger.timeout_of(id),
         };
-        // A handler that blocks its process causes outages of its own, so there must be an end to them.
-        let (limit, number) = (millis(timeout.max(ledger.config().lease)), attempt.number);
-        let outage = placement.excuse(id, outage, limit);
-        if outage > 0 {
-            extend_timeout(io, ledger, placement, callers, id, outage);
-        }
-        let due = placement.attempt(id).and_then(|attempt| attempt.due);
-        match ledger.state(id) {
-            // Its checkpoints may be waiting for the store, and are committed first.
-            Some(State::Overdue) if ledger.store().error().is_none() => {
-                ledger.after_commit(Commit::Overdue(id, number))
-            }
-            Some(State::Stopping) if due.is_some_and(|due| due <= ledger.now(io)) => {
-                tracing::warn!(worker = %app, "an attempt that timed out has not stopped within `stop_timeout`");
-                placement.add_lingering(id, app, 0);
-                give_up_overdue(io, ledger, placement, callers, id);
-            }
-            _ => {}
+        let (Some(whole), Some(attempt)) = (whole, self.placement.attempt(id)) else {
+            return;
+        };
+        let due = attempt.due.unwrap_or(0).saturating_add(outage);
+        let due = due.min(self.ledger.clock().after(io, whole));
+        self.placement.set_due(id, Some(due));
+        if state == Some(State::Running) {
+            self.ledger.enter(io, id, State::Running, Some(due));
+        } else if due > self.ledger.now(io) {
+            self.apply(io, id, Input::Excuse);
         }
     }
-}
 
-/// Stops an attempt that is still overdue.
-pub(in crate::hub) fn time_out(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    number: u32,
-) {
-    let is_overdue = ledger.state(id) == Some(State::Overdue);
-    if !is_overdue || placement.attempt(id).is_none_or(|it| it.number != number) {
-        return;
+    /// Call it before timers fire. While the hub was frozen, it could neither hear a result nor store a checkpoint.
+    pub(in crate::hub) fn excuse_stall(&mut self, io: &mut Io) {
+        if let Some(stall) = self.timers.take_stall(self.ledger.now(io)) {
+            self.extend_timeouts(io, stall);
+        }
     }
-    if placement.request_stop(id) {
-        lifecycle::apply(io, ledger, placement, callers, id, Input::Stop);
-        restart_timeout(io, ledger, placement, callers, id);
-    } else {
-        placement.expect_lingering(io, ledger, id);
-        give_up_overdue(io, ledger, placement, callers, id);
+
+    /// Acts on a worker's response to `NApp.lease`, which follows all that it had sent. It was unheard for `outage`.
+    pub(super) fn review_timeouts(&mut self, io: &mut Io, app: &AppId, outage: u64) {
+        let jobs = &self.ledger.config().jobs;
+        if jobs.iter().all(|job| job.attempt_timeout.is_none()) {
+            return;
+        }
+        for id in self.placement.attempts_of(app) {
+            let (Some(timeout), Some(attempt)) =
+                (self.ledger.timeout_of(id), self.placement.attempt(id))
+            else {
+                continue;
+            };
+            // A handler that blocks its process causes outages of its own, so there must be an end to them.
+            let limit = millis(timeout.max(self.ledger.config().lease));
+            let number = attempt.number;
+            let outage = self.placement.excuse(id, outage, limit);
+            if outage > 0 {
+                self.extend_timeout(io, id, outage);
+            }
+            let due = self.placement.attempt(id).and_then(|attempt| attempt.due);
+            match self.ledger.state(id) {
+                // Its checkpoints may be waiting for the store, and are committed first.
+                Some(State::Overdue) if self.ledger.store().error().is_none() => {
+                    self.ledger.after_commit(Commit::Overdue(id, number))
+                }
+                Some(State::Stopping) if due.is_some_and(|due| due <= self.ledger.now(io)) => {
+                    tracing::warn!(worker = %app, "an attempt that timed out has not stopped within `stop_timeout`");
+                    self.placement.add_lingering(id, app, 0);
+                    self.give_up_overdue(io, id);
+                }
+                _ => {}
+            }
+        }
     }
-}
 
-fn give_up_overdue(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-) {
-    let cause = Cause::TimedOut;
-    ending::give_up(io, ledger, placement, callers, id, cause, TIMEOUT_EXCEEDED);
-}
+    /// Stops an attempt that is still overdue.
+    pub(in crate::hub) fn time_out(&mut self, io: &mut Io, id: JobId, number: u32) {
+        let is_overdue = self.ledger.state(id) == Some(State::Overdue);
+        let attempt = self.placement.attempt(id);
+        if !is_overdue || attempt.is_none_or(|it| it.number != number) {
+            return;
+        }
+        if self.placement.request_stop(id) {
+            self.apply(io, id, Input::Stop);
+            self.restart_timeout(io, id);
+        } else {
+            self.placement.expect_lingering(io, &self.ledger, id);
+            self.give_up_overdue(io, id);
+        }
+    }
 
-/// Stores how long the attempts have run, so that the next hub does not count the time in which there was none.
-pub(in crate::hub) fn save_run_time(io: &Io, ledger: &mut Ledger, placement: &Placement) {
-    if placement
-        .attempts()
-        .iter()
-        .any(|(_, attempt)| attempt.due.is_some())
-    {
-        ledger.save_seen(io);
+    fn give_up_overdue(&mut self, io: &mut Io, id: JobId) {
+        self.give_up(io, id, Cause::TimedOut, TIMEOUT_EXCEEDED);
+    }
+
+    /// Stores how long the attempts have run, so that the next hub does not count the time in which there was none.
+    pub(in crate::hub) fn save_run_time(&mut self, io: &Io) {
+        let attempts = self.placement.attempts();
+        if attempts.iter().any(|(_, attempt)| attempt.due.is_some()) {
+            self.ledger.save_seen(io);
+        }
     }
 }

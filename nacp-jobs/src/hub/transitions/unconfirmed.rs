@@ -6,112 +6,82 @@
 use nacp_link::Answer;
 use nacp_proto::AppId;
 
-use super::lifecycle;
-use crate::hub::callers::Callers;
+use crate::hub::Hub;
 use crate::hub::job::blame::Cause;
 use crate::hub::job::reservation::Candidate;
 use crate::hub::job::state::Input;
-use crate::hub::ledger::Ledger;
-use crate::hub::placement::Placement;
 use crate::hub::storage::format::job_of_attempt;
 use crate::ids::JobId;
 use crate::io::Io;
 
 const UNCONFIRMED: &str = "the hub restarted, and no worker confirmed the start";
 
-/// Notes that a worker has listed an attempt key, or reported for it.
-pub(in crate::hub) fn confirm_attempt(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-    key: &str,
-) {
-    if !placement.attempts().unconfirmed.is_empty()
-        && let Some(id) = job_of_attempt(key)
-        && placement.attempt(id).is_some_and(|it| it.key == key)
-        && let Some(record) = ledger.record(id)
-        && let Some(worker) = record
-            .reservation
-            .as_ref()
-            .and_then(|it| it.candidate(app).cloned())
-        && io.may_offer(app, &record.name, false)
-    {
-        if let Some(mut record) = ledger.edit(id) {
-            record.reservation = None;
-        }
-        move_attempt(io, ledger, placement, id, worker);
-        lifecycle::apply(io, ledger, placement, callers, id, Input::Send);
-    }
-}
-
-/// Notes that a worker has none of the attempts that are still unconfirmed.
-pub(super) fn rule_out_worker(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    app: &AppId,
-) {
-    for id in placement.attempts().unconfirmed.clone() {
-        rule_out(io, ledger, placement, callers, id, &|it| it.app == *app);
-    }
-}
-
-/// Stops waiting for the worker that an unconfirmed attempt counts against.
-pub(super) fn give_up_candidate(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    cause: Cause,
-) {
-    let Some(Candidate { app, via_gateway }) = placement.current_candidate(id) else {
-        return;
-    };
-    // The others have been silent for as long, but a gateway's outage excuses those behind it.
-    let is_lost =
-        |it: &Candidate| matches!(cause, Cause::Lost(_)) && (via_gateway || !it.via_gateway);
-    let is_out = |it: &Candidate| it.app == app || is_lost(it);
-    rule_out(io, ledger, placement, callers, id, &is_out);
-}
-
-fn rule_out(
-    io: &mut Io,
-    ledger: &mut Ledger,
-    placement: &mut Placement,
-    callers: &mut Callers,
-    id: JobId,
-    is_out: &dyn Fn(&Candidate) -> bool,
-) {
-    let reservation = ledger.record(id).and_then(|it| it.reservation.as_ref());
-    if !reservation.is_some_and(|it| it.workers.iter().any(is_out)) {
-        return;
-    }
-    let next = ledger.edit(id).and_then(|mut record| {
-        let workers = &mut record.reservation.as_mut()?.workers;
-        workers.retain(|it| !is_out(it));
-        workers.first().cloned()
-    });
-    match next {
-        Some(next) => move_attempt(io, ledger, placement, id, next),
-        None => {
-            let (cause, answer) = (Cause::HandedOver, Answer::failed(UNCONFIRMED));
-            lifecycle::end_attempt(io, ledger, placement, callers, id, cause, answer);
+impl Hub {
+    /// Notes that a worker has listed an attempt key, or reported for it.
+    pub(in crate::hub) fn confirm_attempt(&mut self, io: &mut Io, app: &AppId, key: &str) {
+        if !self.placement.attempts().unconfirmed.is_empty()
+            && let Some(id) = job_of_attempt(key)
+            && self.placement.attempt(id).is_some_and(|it| it.key == key)
+            && let Some(record) = self.ledger.record(id)
+            && let Some(worker) = record
+                .reservation
+                .as_ref()
+                .and_then(|it| it.candidate(app).cloned())
+            && io.may_offer(app, &record.name, false)
+        {
+            if let Some(mut record) = self.ledger.edit(id) {
+                record.reservation = None;
+            }
+            self.move_attempt(io, id, worker);
+            self.apply(io, id, Input::Send);
         }
     }
-}
 
-fn move_attempt(io: &Io, ledger: &mut Ledger, placement: &mut Placement, id: JobId, to: Candidate) {
-    let now = ledger.now(io);
-    let Some(mut record) = ledger.edit(id) else {
-        return;
-    };
-    record.via_gateway = to.via_gateway;
-    if let Some(last) = record.attempts.last_mut() {
-        last.worker = to.app.clone();
+    /// Notes that a worker has none of the attempts that are still unconfirmed.
+    pub(super) fn rule_out_worker(&mut self, io: &mut Io, app: &AppId) {
+        for id in self.placement.attempts().unconfirmed.clone() {
+            self.rule_out_candidates(io, id, &|it| it.app == *app);
+        }
     }
-    placement.move_attempt(id, &record, to.app, now);
+
+    /// Stops waiting for the worker that an unconfirmed attempt counts against.
+    pub(super) fn give_up_candidate(&mut self, io: &mut Io, id: JobId, cause: Cause) {
+        let Some(Candidate { app, via_gateway }) = self.placement.current_candidate(id) else {
+            return;
+        };
+        // The others have been silent for as long, but a gateway's outage excuses those behind it.
+        let is_lost =
+            |it: &Candidate| matches!(cause, Cause::Lost(_)) && (via_gateway || !it.via_gateway);
+        let is_out = |it: &Candidate| it.app == app || is_lost(it);
+        self.rule_out_candidates(io, id, &is_out);
+    }
+
+    fn rule_out_candidates(&mut self, io: &mut Io, id: JobId, is_out: &dyn Fn(&Candidate) -> bool) {
+        let record = self.ledger.record(id);
+        let reservation = record.and_then(|it| it.reservation.as_ref());
+        if !reservation.is_some_and(|it| it.workers.iter().any(is_out)) {
+            return;
+        }
+        let next = self.ledger.edit(id).and_then(|mut record| {
+            let workers = &mut record.reservation.as_mut()?.workers;
+            workers.retain(|it| !is_out(it));
+            workers.first().cloned()
+        });
+        match next {
+            Some(next) => self.move_attempt(io, id, next),
+            None => self.end_attempt(io, id, Cause::HandedOver, Answer::failed(UNCONFIRMED)),
+        }
+    }
+
+    fn move_attempt(&mut self, io: &Io, id: JobId, to: Candidate) {
+        let now = self.ledger.now(io);
+        let Some(mut record) = self.ledger.edit(id) else {
+            return;
+        };
+        record.via_gateway = to.via_gateway;
+        if let Some(last) = record.attempts.last_mut() {
+            last.worker = to.app.clone();
+        }
+        self.placement.move_attempt(id, &record, to.app, now);
+    }
 }
