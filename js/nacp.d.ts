@@ -134,6 +134,8 @@ export interface WatchOptions {
   headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>);
   /** Closes the watch. Its reads and loops then throw `signal.reason`. */
   signal?: AbortSignal;
+  /** Reopens the watch after any error response, such as a refused token, unless its kind is `permanent`. `lastError` shows the error. */
+  keepTrying?: boolean;
 }
 
 /** Looks up a property of an API description. */

@@ -186,6 +186,59 @@ test("a subscription is renewed before the held requests are sent", async (t) =>
   assert.deepEqual([(await up("2")).heard[1].type, subscription.missed], ["subscribe", undefined]);
 });
 
+/** Returns a client with a subscription, and a function that checks that it gets events once `wire` has answered its renewal. */
+async function subscribed(t) {
+  const parts = await client(t);
+  const [wire, subscribing] = [await parts.up(), parts.link.subscribe("news")];
+  wire.answer(ofType(wire, "subscribe")[0]);
+  const subscription = await subscribing;
+  const assertRenewed = async (wire) => {
+    const renewals = ofType(wire, "subscribe");
+    assert.equal(renewals.length, 1);
+    wire.answer(renewals[0]);
+    wire.say("notify", { meta: { parentId: renewals[0].id, targetSubName: "news", hitSubName: "news", seq: 0 }, payload: 7 });
+    assert.deepEqual((await subscription.next()).value, { name: "news", payload: 7 });
+  };
+  return { ...parts, wire, assertRenewed };
+}
+
+for (const isAcknowledged of [false, true]) {
+  test(`18.4: a subscription outlasts five crashes ${isAcknowledged ? "after" : "before"} the ACK of its renewal`, async (t) => {
+    const { up, wire: first, assertRenewed } = await subscribed(t);
+    let wire = first;
+    for (const n of range(6)) {
+      if (isAcknowledged) ack(wire, ofType(wire, "subscribe")[0].id);
+      wire.cut();
+      wire = await up(`${n + 2}`);
+    }
+    await assertRenewed(wire);
+  });
+}
+
+test("18.4.2: a renewal is repeated if its session is lost and the next one ends in the same turn", async (t) => {
+  const { up, dial, wire, assertRenewed } = await subscribed(t);
+  wire.cut();
+  const second = await up("2");
+  ack(second, ofType(second, "subscribe")[0].id);
+  second.cut();
+  const third = await dial();
+  third.answer(third.heard[0], native("1", { instance: "3", wire: 2 }));
+  goodbye(third);
+  await assertRenewed(await up("4"));
+});
+
+test("18.4.2: a first subscribe that is lost in that way is repeated only once", async (t) => {
+  const { link, up, dial } = await client(t);
+  const first = await up();
+  watch(link.subscribe("news"));
+  ack(first, ofType(first, "subscribe")[0].id);
+  first.cut();
+  const second = await dial();
+  second.answer(second.heard[0], native("1", { instance: "2", wire: 2 }));
+  goodbye(second);
+  assert.equal(ofType(await up("3"), "subscribe").length, 1);
+});
+
 test("4.1.8: refusals back off to 15 minutes and are reported once, and each dial has a new credential", async (t) => {
   let tokens = 0;
   const { link, dial, up, wires, advance, warnings } = await client(t, { auth: async () => ++tokens });

@@ -6,36 +6,11 @@ import { test } from "node:test";
 import { frames } from "../src/wire/frames.js";
 import { unqueuedId } from "../src/wire/ids.js";
 import { SEGMENT, parseSegment } from "../src/wire/segment.js";
-import { Wire, WireApp, native } from "./apps.js";
-import { crash } from "./network.js";
-import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
+import { Wire, native } from "./apps.js";
+import { introductions, setUp } from "./relayed.js";
+import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, watch } from "./scenario.js";
 
 const NO_ROUTE = { isOk: false, whyNotOk: "no-route" };
-const introductions = (wire) => requestsTo(wire, "NApp.introduce");
-
-/** Each returned wire is a gateway's connection, and speaks as the app `peer`. */
-async function setUp(t, options, names = ["gateway"], announced = {}) {
-  const advance = virtualTime(t);
-  const handled = [];
-  const app = new WireApp("app", { abilities: { note: (n) => handled.push(n) }, ...options });
-  t.after(() => crash(app));
-  const wires = [];
-  for (const name of names) {
-    const connecting = app.connect(`${name}@${name}`);
-    const wire = await app.dials();
-    await wire.admit(native("1", { isGateway: true, ...announced }));
-    await connecting;
-    await advance(1);
-    wire.answer(requestsTo(wire, "NApp.heartbeat")[0]);
-    wires.push(Object.assign(wire, { name: "peer" }));
-  }
-  const reach = (info = native("1")) => {
-    const reaching = app.reach("peer");
-    wires[0].answer(introductions(wires[0]).at(-1), info);
-    return reaching;
-  };
-  return { app, wires, wire: wires[0], handled, advance, reach };
-}
 
 test("an app that only claims to be a gateway speaks for no other", async (t) => {
   const { app, connect } = scenario(t);

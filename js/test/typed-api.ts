@@ -88,7 +88,7 @@ interface Control {
 
 const control = await new NApp().reach<Control>("control");
 for await (const level of control.watch("level")) level satisfies number;
-(await control.watch("owner", { room: 1 }, { headers: async () => ({ token: "t" }) }).recv()) satisfies string;
+(await control.watch("owner", { room: 1 }, { headers: async () => ({ token: "t" }), keepTrying: true }).recv()) satisfies string;
 // @ts-expect-error There may be no value yet.
 control.watch("level").latest satisfies number;
 // @ts-expect-error Missing argument.

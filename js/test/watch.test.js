@@ -222,6 +222,53 @@ test("17.9: any other error ends a watch after its unread value", async (t) => {
   }
 });
 
+test("17.9.5: `keepTrying` reopens a watch after each error response, with the backoff", async (t) => {
+  const { watch, server, advance } = await watching(t, { keepTrying: true });
+  const failures = [undefined, "aborted", "expired", "panicked"].map((kind) => ["processor-failed", { kind }]);
+  const rejections = [undefined, "bad-argument", "unsupported"].map((kind) => ["processor-rejected", { kind }]);
+  for (const [index, [reason, payload]] of [FORBIDDEN, ...MISSING, ...failures, ...rejections].entries()) {
+    await server.respond(reason, payload);
+    await advance(Math.min(100 * 2 ** index, 5000) - 1);
+    assert.deepEqual([server.requests.length, watch.lastError.reason, watch.lastError.kind], [index + 1, reason, payload.kind]);
+    await advance(1);
+    assert.equal(server.requests.length, index + 2);
+  }
+  await server.send(1);
+  assert.deepEqual([await watch.recv(), watch.lastError], [1, undefined]);
+});
+
+for (const [kind, end] of [
+  ["permanent", (server) => server.respond("processor-failed", { kind: "permanent" })],
+  ["undecodable", (server) => server.sendBytes([0, 0, 0, 1, 0x1c])],
+  ["ended", (server) => Promise.all([server.send(), server.respond()])],
+]) {
+  test(`17.9.5: a watch ends as \`${kind}\` in spite of \`keepTrying\``, async (t) => {
+    const { watch, server, advance } = await watching(t, { keepTrying: true });
+    const read = observe(watch.recv());
+    await end(server);
+    await advance(5000);
+    assert.deepEqual([read.state, server.requests.length], [kind, 1]);
+  });
+}
+
+test("17.9.5: `keepTrying` does not repeat a request that is too large, and must be a boolean", async () => {
+  const { link } = await pair({ limits: { maxMessageBytes: 4096 } });
+  await assert.rejects(link.watch("level", "x".repeat(4096), { keepTrying: true }).recv(), { reason: "too-large" });
+  assert.throws(() => link.watch("level", {}, { keepTrying: "false" }), { name: "TypeError", message: "`keepTrying` must be a boolean" });
+});
+
+test("17.9.5: an eviction ends the stream with `peer-gone`, and the watch reopens", async (t) => {
+  const { app, link, watch, server, advance } = await watching(t);
+  app.onwarning = () => {};
+  await server.send(1);
+  link.evict("memoryMax");
+  await server.up();
+  assert.equal(watch.lastError.reason, "peer-gone");
+  await advance(100);
+  await server.send(2);
+  assert.deepEqual([await watch.recv(), server.requests.length], [2, 2]);
+});
+
 for (const [kind, bytes] of [["undecodable", [0, 0, 0, 1, 0x1c]], ["violation", [255, 255, 255, 255]]]) {
   test(`17.9: an item that fails as \`${kind}\` ends the watch and its job`, async (t) => {
     const { watch, server } = await watching(t);
@@ -268,7 +315,7 @@ test("17.9: a request that is too large ends the watch, and an unknown option th
 
 test("17.9: the backoff doubles from 100 ms to 5 s, is drawn from its upper half, and is reset by an attempt of 5 s", () => {
   const delays = (random) => {
-    const reopening = new Reopening(false);
+    const reopening = new Reopening({});
     return [0, 0, 0, 0, 0, 0, 0, 4999, 5000, 0].map((duration, n) => {
       reopening.handleAttempt(n * 10_000);
       reopening.handleRequest(n * 10_000);

@@ -5,6 +5,7 @@ import { FULL } from "../transport/channel.js";
 import { MIB, MIN_BULK, flowOf } from "./flow.js";
 import { frames } from "../wire/frames.js";
 import { LULL } from "./lull.js";
+import { Overtaking } from "./overtaking.js";
 import { Deadline } from "../base/timer.js";
 
 /** Bytes of a message between two interludes. Each takes a place in the receiver's deduplication window. */
@@ -19,7 +20,7 @@ const MIN_LOOK = 1000;
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
   #records = new Map();
-  /** Of them, what has not gone out over this connection. */
+  /** Of them, what has not gone out over this connection, except the signals that `#overtaking` holds back. */
   #waiting = new Set();
   /** Of them, what has, and when. */
   #out = new Map();
@@ -49,6 +50,8 @@ export class Outbox {
   #advancedAt = -Infinity;
   /** The heartbeat that follows an overdue record through a gateway, as `{ id, bytes, record, hasArrived }`. */
   #marker;
+  /** Set while the route is a gateway. */
+  #overtaking;
 
   /** Bytes of the messages that wait to go out. */
   waitingBytes = 0;
@@ -78,7 +81,7 @@ export class Outbox {
 
   /** Messages that are queued or await an ACK. */
   get pending() {
-    return this.#waiting.size + this.#out.size;
+    return this.#waiting.size + (this.#overtaking?.waiting ?? 0) + this.#out.size;
   }
 
   /** The ids of the peer's requests and subscriptions that queued messages belong to. */
@@ -154,10 +157,10 @@ export class Outbox {
    * be kept all the same, to go out again by the next connection. `steers` is the id of the request that a signal is for.
    * The second argument of `settle` is the last `peer` that the message was transmitted to, if any.
    * `serves` is the id of the peer's request or subscription that the message belongs to. `free` is called when the record is removed.
-   * `t` is the date of a request. Other messages have none.
+   * `t` is the date of a request. Other messages have none. `Entry` in `overtaking.js` describes `encodeCopy` and `isLast`.
    */
-  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, serves, free, t } = {}) {
-    const record = { id, message, isReliable, isKept, isResponse, settle, steers, serves, free, t, sentTo: undefined, isWanted: true };
+  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, encodeCopy, isLast, serves, free, t } = {}) {
+    const record = { id, message, isReliable, isKept, isResponse, settle, steers, encodeCopy, isLast, serves, free, t, sentTo: undefined, isWanted: true };
     this.waitingBytes += message.length;
     if (isResponse) this.responses += 1;
     this.#records.set(id, record);
@@ -177,13 +180,19 @@ export class Outbox {
     if (!reason && this.#out.has(record)) this.#confirm(record);
     this.#remove(record);
     record.settle?.(reason, record.sentTo);
+    this.#overtaking?.handleSettled(id, reason);
     this.#pump();
+  }
+
+  /** Calls `repeat` at the ACK of a request if a notice that is sent now may overtake it. */
+  noteNotice(id, repeat) {
+    this.#overtaking?.noteNotice(id, repeat);
   }
 
   /** Transmits a message again if it awaits its ACK. Its ACK timeout keeps running. */
   repeat(id) {
     const record = this.#records.get(id);
-    if (this.#out.has(record)) for (const frame of frames(record.message, this.#chunk)) this.#channel?.send(frame);
+    if (this.#out.has(record)) this.#write(record.message);
   }
 
   /** It is not kept any more, but goes out if it has not yet. */
@@ -218,11 +227,14 @@ export class Outbox {
     this.#channel = channel;
     this.#flow = flowOf(channel);
     this.#chunk = chunk;
+    if (channel.gateway) {
+      this.#overtaking = new Overtaking({ has: (id) => this.has(id), passOver: (signal) => this.#dequeue(signal), write: (bytes) => this.#write(bytes) });
+    }
     this.#pump();
   }
 
   unbind() {
-    this.#channel = this.#flow = this.#full = this.#upload = this.#probe = this.#marker = undefined;
+    this.#channel = this.#flow = this.#full = this.#upload = this.#probe = this.#marker = this.#overtaking = undefined;
     this.#receiptAt = this.#markedAt = -Infinity;
     this.#watch?.cancel();
     this.#watch = undefined;
@@ -256,11 +268,17 @@ export class Outbox {
   #dequeue(record) {
     if (this.#upload?.record === record) this.#upload = undefined;
     if (this.#waiting.delete(record)) this.waitingBytes -= record.message.length;
+    else this.#overtaking?.forget(record);
+  }
+
+  /** Writes a whole message without regard to the window. */
+  #write(message) {
+    for (const frame of frames(message, this.#chunk)) this.#channel?.send(frame);
   }
 
   #pump = () => {
     if (this.#full) return;
-    for (const record of this.#waiting) {
+    for (const record of this.#overtaking?.arrange(this.#waiting) ?? this.#waiting) {
       if (!this.#channel || (record.isReliable && !this.#fitsWindow(record))) return;
       if (!record.frames) this.#begin(record);
       let sinceInterlude = 0;
@@ -386,7 +404,7 @@ export class Outbox {
     if (!record || now - this.#receiptAt >= this.ackTimeout || now - Math.max(sentAt, this.#markedAt) < this.ackTimeout) return;
     this.#markedAt = now;
     this.#marker ??= { ...this.encodeMarker(), record, hasArrived: false };
-    for (const frame of frames(this.#marker.bytes, this.#chunk)) this.#channel.send(frame);
+    this.#write(this.#marker.bytes);
   }
 
   /** Transfers out of socket buffers, and from a gateway to the app, are invisible here. They get one timeout for each MiB. */

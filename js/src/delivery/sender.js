@@ -129,7 +129,7 @@ export class Sender {
   /**
    * Queues a message. `Outbox.push` describes the options.
    * @param {Outgoing} message
-   * @param {{ settle?: Settle, serves?: string, steers?: string, isReliable?: boolean, isKept?: boolean, isResponse?: boolean }} how
+   * @param {import("./overtaking.js").Entry & { settle?: Settle, serves?: string, isReliable?: boolean, isKept?: boolean, isResponse?: boolean }} how
    */
   send({ id, bytes, t }, how) {
     if (this.#link.state === "dropped") return how.settle?.("no-route");

@@ -10,7 +10,10 @@ const STALE_AFTER = 1000;
 /** Milliseconds of waiting that a slow link cannot explain. They earn a new attempt even directly after another. */
 const OUTAGE = 15_000;
 
+/** Rule 17.9.5 also lists `evicted`, `send-failed` and `poisoned`, but no request of this package ends with those. */
 const TRANSIENT = new Set(["peer-gone", "session-lost", "no-route", "unreachable", "limit-reached"]);
+/** The other reasons for which the request of a watch can end without a response. */
+const UNDELIVERABLE = new Set(["too-large", "terminated"]);
 
 export class Reopening {
   /** Whether a value has arrived in the present attempt. */
@@ -23,10 +26,12 @@ export class Reopening {
   /** @type {number | undefined} Unset while the attempt waits for its link or its headers. */
   #requestedAt;
   #hasHeaderFunction;
+  #keepsTrying;
 
-  /** @param {boolean} hasHeaderFunction */
-  constructor(hasHeaderFunction) {
+  /** @param {{ hasHeaderFunction?: boolean, keepsTrying?: boolean }} options */
+  constructor({ hasHeaderFunction = false, keepsTrying = false }) {
     this.#hasHeaderFunction = hasHeaderFunction;
+    this.#keepsTrying = keepsTrying;
   }
 
   /** @param {number} now */
@@ -75,6 +80,7 @@ export class Reopening {
   #isTransient(error) {
     if (!(error instanceof RequestError)) return false;
     if (TRANSIENT.has(error.reason) || error.payload?.isUnavailable === true || error.kind === "answer-lost") return true;
+    if (this.#keepsTrying) return error.kind !== "permanent" && !UNDELIVERABLE.has(error.reason);
     // A name that has worked before is no typo: the server was rolled back, perhaps to a version without any jobs.
     return this.#hasHadValue && (error.kind === "not-found" || error.reason === "no-processor");
   }

@@ -58,10 +58,10 @@ export class Watch {
    * @param {unknown} argument
    * @param {WatchOptions} options
    */
-  constructor(link, name, argument, { timeout, headers, signal }) {
+  constructor(link, name, argument, { timeout, headers, signal, keepTrying }) {
     this.name = name;
     this.#link = link;
-    this.#reopening = new Reopening(typeof headers === "function");
+    this.#reopening = new Reopening({ hasHeaderFunction: typeof headers === "function", keepsTrying: keepTrying });
     this.#unwatchSignal = signal && onAbort(signal, () => this.#abort(signal.reason));
     this.#unobserve = link.observe(() => this.#handleLinkChange());
     if (Number.isFinite(timeout)) this.#deadline = new Deadline(() => this.#timeOut(), Math.min(Number(timeout), MAX_TIMER));

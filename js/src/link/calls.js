@@ -118,7 +118,7 @@ export class Calls {
         if (reason) call.lose(reason, !sentTo && UNLINKED.has(reason));
         else if (!meta.key) job?.stands(/** @type {any} */ ({}));
       };
-      this.#sender.send(message, { settle });
+      this.#sender.send(message, { settle, isLast: type === "unregister" });
     });
   }
 
@@ -133,7 +133,9 @@ export class Calls {
     const wasSent = call.isAcked || this.#sender.outbox.wasSent(id);
     call.reject(error);
     this.#sender.outbox.giveUp(id);
-    if (wasSent && this.#link.peer.wire >= 2) this.#notices.add(id);
+    if (!wasSent || this.#link.peer.wire < 2) return;
+    this.#sender.outbox.noteNotice(id, () => this.#notices.add(id));
+    this.#notices.add(id);
   }
 
   /**

@@ -146,7 +146,8 @@ export class Link extends Queries {
 
   /** Follows a value of the app across disconnects and restarts. */
   watch(name, argument = {}, options = {}) {
-    checkFields("option", options, ["timeout", "headers", "signal"]);
+    checkFields("option", options, ["timeout", "headers", "signal", "keepTrying"]);
+    if (typeof (options.keepTrying ?? false) !== "boolean") throw new TypeError("`keepTrying` must be a boolean");
     return new Watch(this, name, argument, options);
   }
 
@@ -465,7 +466,8 @@ export class Link extends Queries {
   }
 
   signal(parentId, kind, payload, settle) {
-    this.#sender.send(this.#sender.encode("signal", { parentId, kind }, payload), { settle, steers: parentId });
+    const encode = () => this.#sender.encode("signal", { parentId, kind }, payload);
+    this.#sender.send(encode(), { settle, steers: parentId, encodeCopy: kind === "abort" ? () => encode().bytes : undefined });
   }
 
   unsubscribe(subscription) {

@@ -10,8 +10,8 @@ import { Subscription, triggersItself } from "../base/stream.js";
 export class Subscriptions {
   /** @type {Map<string, Held>} */
   #byId = new Map();
-  /** @type {Held[]} Those that are made again when the peer is back. */
-  #lost = [];
+  /** @type {Set<Held>} Those that are made again when the peer is back. Both a drop and a failed subscribe can add the same one. */
+  #lost = new Set();
   #link;
   #calls;
   #isKept;
@@ -47,6 +47,8 @@ export class Subscriptions {
     try {
       await this.#subscribe(subscription, timeout);
     } catch (error) {
+      // A drop in the same turn as the failure has kept it for `resume`.
+      subscription.end();
       if (UNLINKED.has(/** @type {RequestError} */ (error).reason)) giveBack?.();
       throw error;
     }
@@ -72,17 +74,17 @@ export class Subscriptions {
 
   /** Keeps the subscriptions of a dropped link for `resume`, or ends them if it will not be restored. */
   suspend() {
-    this.#lost.push(...this.established);
+    this.#keep(this.established);
     for (const subscription of this.#lost) subscription.restart();
     if (!this.#isKept()) this.endSuspended();
   }
 
   resume() {
-    this.#subscribeAgain(this.#lost.splice(0));
+    this.#subscribeAgain(this.#takeLost());
   }
 
   endSuspended() {
-    for (const subscription of this.#lost.splice(0)) subscription.end();
+    for (const subscription of this.#takeLost()) subscription.end();
   }
 
   /** Forgets the ids of the session. Suspended subscriptions stay. */
@@ -91,8 +93,19 @@ export class Subscriptions {
   }
 
   /** @param {Held[]} subscriptions */
+  #keep(subscriptions) {
+    for (const subscription of subscriptions) this.#lost.add(subscription);
+  }
+
+  #takeLost() {
+    const lost = [...this.#lost];
+    this.#lost.clear();
+    return lost;
+  }
+
+  /** @param {Held[]} subscriptions */
   #subscribeAgain(subscriptions) {
-    if (this.#link.state === "dropped") return void this.#lost.push(...subscriptions);
+    if (this.#link.state === "dropped") return this.#keep(subscriptions);
     for (const subscription of subscriptions.filter(({ hasEnded }) => !hasEnded)) {
       subscription.restart();
       // A foreign app may have replaced the native one that the pattern was meant for.
@@ -101,7 +114,9 @@ export class Subscriptions {
         continue;
       }
       this.#subscribe(subscription).catch(({ reason }) => {
-        if (reason === "peer-gone" && this.#isKept()) this.#subscribeAgain([subscription]);
+        // A subscribe that is repeated after `session-lost` gets `no-route` if the link was dropped meanwhile.
+        const isUnlinked = reason === "peer-gone" || (reason === "no-route" && this.#link.state === "dropped");
+        if (isUnlinked && this.#isKept()) this.#subscribeAgain([subscription]);
         else subscription.end();
       });
     }

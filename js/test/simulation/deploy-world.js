@@ -104,8 +104,7 @@ export class DeployWorld extends Simulator {
     if (form === "keyed") return this.#link.run("keyed", n, { key: `${n}` }).response();
     if (form === "stream") return this.#link.stream("stream", n, { input: [n] }).response();
     const job = this.#link.run("job", n);
-    // A signal that overtakes its request is discarded, with or without a restart.
-    if (this.#isOrdered) job.signal(n).catch(() => {});
+    job.signal(n).catch(() => {});
     return job.response();
   }
 
@@ -130,7 +129,7 @@ export class DeployWorld extends Simulator {
     const read = async (source) => (await source.next()).value;
     app.ability("call", work);
     app.job("keyed", work);
-    app.job("job", (n, context) => work(n, context).then(() => (this.#isOrdered ? read(context.inputs) : n)), { atMost: 1 });
+    app.job("job", (n, context) => work(n, context).then(() => read(context.inputs)), { atMost: 1 });
     app.stream("stream", (n, context) => work(n, context).then(() => read(context.input)), { takesInput: true, atMost: 1 });
     if (this.plan.gateway) app.connect("gateway@gateway", { forever: true });
   }

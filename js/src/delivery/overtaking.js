@@ -1,0 +1,102 @@
+// @ts-check
+// Keeps what refers to a request from arriving before it (specification, section 9.6).
+//
+// A gateway can lose or delay a request and deliver what follows it. The app would then acknowledge a signal or a notice, and discard it.
+// So a signal waits until its request has left the outbox. An abort or a notice is urgent: it is sent at once, and again at that point.
+
+/**
+ * A record of the outbox.
+ * @typedef {object} Entry
+ * @property {string} [steers] The id of the request that a signal is for.
+ * @property {() => Uint8Array} [encodeCopy] Of an abort. The copy needs an id of its own, or the app would take the original for a duplicate.
+ * @property {boolean} [isLast] Of an unregister.
+ */
+
+/**
+ * What `Overtaking` needs of its outbox.
+ * @typedef {object} Carrier
+ * @property {(id: string) => boolean} has
+ * @property {(signal: Entry) => void} passOver Takes a signal out of the backlog, but not out of the outbox.
+ * @property {(bytes: Uint8Array) => void} write Sends a message outside the outbox, after all that has been transmitted.
+ */
+
+/** Lasts as long as one route through a gateway. On the next route the outbox starts over. */
+export class Overtaking {
+  /** @type {Set<Entry>} The signals that wait, oldest first. */
+  #signals = new Set();
+  /** @type {Set<Entry>} The aborts among them. */
+  #aborts = new Set();
+  /** @type {Map<string, () => void>} The functions that repeat notices, by the id of the request. */
+  #notices = new Map();
+  #outbox;
+
+  /** @param {Carrier} outbox */
+  constructor(outbox) {
+    this.#outbox = outbox;
+  }
+
+  get waiting() {
+    return this.#signals.size;
+  }
+
+  /**
+   * Yields the records that may be transmitted, in order. The caller must transmit each one, or stop.
+   * @param {Iterable<Entry>} backlog
+   */
+  *arrange(backlog) {
+    for (const signal of this.#signals) {
+      if (this.#isEarly(signal)) break;
+      yield signal;
+    }
+    for (const abort of this.#aborts) if (!this.#isEarly(abort)) yield abort;
+    for (const record of backlog) {
+      if (record.isLast) yield* this.#signals;
+      if (this.#mustWait(record)) this.#defer(record);
+      else yield record;
+    }
+  }
+
+  /** @param {Entry} record It was transmitted, or has left the outbox. */
+  forget(record) {
+    if (this.#signals.delete(record)) this.#aborts.delete(record);
+  }
+
+  /**
+   * Notes that a notice names a request. If the notice can overtake it, the request's ACK calls `repeat`.
+   * @param {string} id
+   * @param {() => void} repeat
+   */
+  noteNotice(id, repeat) {
+    if (this.#outbox.has(id)) this.#notices.set(id, repeat);
+  }
+
+  /**
+   * @param {string} id A message that has left the outbox.
+   * @param {string} [reason] Why it will never be acknowledged.
+   */
+  handleSettled(id, reason) {
+    const repeat = this.#notices.get(id);
+    this.#notices.delete(id);
+    if (!reason) repeat?.();
+  }
+
+  /** @param {Entry} record */
+  #isEarly({ steers }) {
+    return steers !== undefined && this.#outbox.has(steers);
+  }
+
+  /** @param {Entry} record */
+  #mustWait(record) {
+    const followsAnother = record.steers !== undefined && !record.encodeCopy && this.#signals.size > 0;
+    return followsAnother || this.#isEarly(record);
+  }
+
+  /** @param {Entry} signal */
+  #defer(signal) {
+    this.#outbox.passOver(signal);
+    this.#signals.add(signal);
+    if (!signal.encodeCopy) return;
+    this.#aborts.add(signal);
+    this.#outbox.write(signal.encodeCopy());
+  }
+}
