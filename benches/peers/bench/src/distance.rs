@@ -7,9 +7,12 @@ use futures::TryStreamExt;
 
 use crate::{
     cells::Workload,
-    peers::{Kind, bare_stream, payload},
+    peers::{
+        Kind, bare_stream, payload,
+        streaming::{CHUNK, DOWNLOAD_CHUNK, SMALL, StreamPeer},
+    },
     proxy::delayed,
-    streams::{CHUNK, DOWNLOAD_CHUNK, SMALL, StreamPeer, upload},
+    streams::upload,
     workload::{Sample, Setup, per_second, sample_of},
 };
 

@@ -25,10 +25,12 @@ use crate::{
     cells::{PeerId, Workload},
     children::Server,
     measure::quantile,
-    peers::{self, Kind, bare_stream, payload},
+    peers::{
+        self, Kind, bare_stream, payload,
+        streaming::{DOWNLOAD_CHUNK, SMALL, StreamPeer},
+    },
     runtime::Flavor,
     sockets::Socket,
-    streams::{DOWNLOAD_CHUNK, SMALL, StreamPeer},
     workload::{Sample, per_second, sample_of, scaled},
 };
 

@@ -1,57 +1,22 @@
 //! The workloads that only streams have.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, bail};
-use bytes::Bytes;
-use futures::{future::BoxFuture, stream::BoxStream};
-use tokio::time::sleep;
 
 use crate::{
     cells::Workload,
-    distance,
     measure::{peak_rss_kib, quantile, rss_kib},
-    peers::{Kind, Peer, payload},
-    tally::TALLY,
+    peers::{
+        Kind, Peer, payload,
+        streaming::{CHUNK, SMALL, StreamPeer},
+    },
     workload::{Sample, Setup, per_second},
 };
-
-/// nacp's default, which tonic gets too.
-pub const WINDOW: u32 = 8 << 20;
-pub const SMALL: usize = 64;
-pub const CHUNK: usize = 256 << 10;
-pub const DOWNLOAD_CHUNK: usize = 64 << 10;
-
-/// A peer whose `publish` is an upload, which returns when the server has read it.
-pub trait StreamPeer: Peer {
-    /// Opens another echoing stream on the same connection.
-    fn sibling(&self) -> impl Future<Output = Result<Self>> + Send;
-
-    /// Has the server stream `count` items of `len` bytes.
-    fn download(
-        &mut self,
-        count: usize,
-        len: usize,
-    ) -> impl Future<Output = Result<BoxStream<'static, Result<Bytes>>>> + Send;
-
-    /// Makes a plain call on the same connection.
-    fn call(&self, payload: &Bytes) -> BoxFuture<'static, Result<()>>;
-}
-
-/// What a server does with each item of an upload.
-pub async fn consume(item: &[u8]) {
-    TALLY.add(1);
-    if item.first() == Some(&(Kind::SlowlyRead as u8)) && TALLY.read().count.is_multiple_of(4) {
-        sleep(Duration::from_micros(1)).await;
-    }
-}
 
 type Metrics = Vec<(&'static str, f64)>;
 
 pub async fn run<P: StreamPeer>(workload: Workload, setup: Setup) -> Result<Sample> {
-    if matches!(workload, Workload::S2 | Workload::S6 | Workload::S7) {
-        return distance::run::<P>(workload, setup).await;
-    }
     let mut client = P::connect(setup.server.addr).await?;
     client.request(&payload(Kind::Request, SMALL)).await?;
     let metrics = match workload {

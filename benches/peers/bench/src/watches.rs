@@ -1,14 +1,15 @@
 //! The workloads of a value that clients watch.
 
-use std::{net::SocketAddr, ops::Range, time::Duration};
+use std::{ops::Range, time::Duration};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     cells::Workload,
     measure::{cpu_ns, rss_kib},
+    peers::watching::{WatchPeer, Watcher},
     sockets::data_segments,
     workload::{Sample, Setup, sample_of},
 };
@@ -21,28 +22,6 @@ const SETTLE: Duration = Duration::from_secs(3);
 const SINGLE: Range<u8> = 1..4;
 /// The versions that are set as soon as every watcher has the previous one.
 const BURST: Range<u8> = 4..14;
-
-/// A connection to a server that holds one value.
-pub trait WatchPeer: Sized + Send + 'static {
-    type Watcher: Watcher;
-
-    fn connect(addr: SocketAddr) -> impl Future<Output = Result<Self>> + Send;
-
-    /// Replaces the value, and waits for the server's acknowledgement.
-    fn set(&mut self, value: Bytes) -> impl Future<Output = Result<()>> + Send;
-
-    fn watch(self) -> impl Future<Output = Result<Self::Watcher>> + Send;
-
-    /// Returns another handle to this connection.
-    fn share(&self) -> Result<Self> {
-        bail!("this peer watches a value only once on a connection")
-    }
-}
-
-pub trait Watcher: Send + 'static {
-    /// Returns the current value, and then each later one.
-    fn recv(&mut self) -> impl Future<Output = Result<Bytes>> + Send;
-}
 
 type Metrics = Vec<(&'static str, f64)>;
 

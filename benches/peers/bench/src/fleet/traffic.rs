@@ -7,9 +7,8 @@ use tokio::time::sleep;
 
 use super::{Metrics, Site, System, restart::Presence};
 use crate::{
-    peers::{Kind, Peer, payload},
+    peers::{Kind, Peer, payload, streaming::SMALL},
     sockets::{Socket, Traffic},
-    streams::SMALL,
     workload::scaled,
 };
 

@@ -13,8 +13,8 @@ use tokio::{
 };
 use tokio_util::codec::{BytesCodec, FramedRead};
 
+use super::streaming::{CHUNK, DOWNLOAD_CHUNK, WINDOW};
 use super::{dial, listen};
-use crate::streams::{CHUNK, DOWNLOAD_CHUNK, WINDOW};
 
 /// The server sends a byte back, and another for each chunk that it has read.
 const UPLOAD: u8 = 0;

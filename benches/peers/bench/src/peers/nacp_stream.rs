@@ -14,12 +14,12 @@ use futures::{
     stream::{self, BoxStream},
 };
 
+use super::streaming::{StreamPeer, consume};
 use super::{
     Kind, Peer,
     nacp::{SERVER, connected, listening, typed_echo},
     payload,
 };
-use crate::streams::{StreamPeer, consume};
 
 type Done = Result<(), StreamError>;
 

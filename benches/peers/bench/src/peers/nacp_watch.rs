@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::sync::watch::{Receiver, Sender};
 
 use super::nacp::{SERVER, client};
-use crate::watches::{WatchPeer, Watcher};
+use super::watching::{WatchPeer, Watcher};
 
 /// Adds the handlers that watch and set a value.
 pub fn with_value(server: Builder) -> Builder {
