@@ -133,8 +133,7 @@ struct State {
     flusher: Flusher,
 }
 
-/// When the effects of an input are carried out. Waiting lets many messages share one system call. It relies on tokio running a
-/// woken task only once this one yields; otherwise the batches would be smaller.
+/// When the effects of an input are carried out. Waiting lets many messages share one system call.
 enum Flush<'a> {
     /// Before `feed` returns.
     Now,

@@ -7,9 +7,6 @@ use nacp_proto::AppId;
 /// Events that may wait for the flush task. The emitter of the next one sends them itself.
 const MAX_UNSENT: usize = 1024;
 
-/// After this long the timer task sends them, in case the flush task waits for an emitter that computes.
-const MAX_DELAY: Duration = Duration::from_millis(1);
-
 #[derive(Default)]
 pub(crate) struct Flusher {
     /// When the timer task wakes next.
@@ -17,10 +14,7 @@ pub(crate) struct Flusher {
     unsent: usize,
     /// When the first of them was left to the flush task.
     since: Option<Instant>,
-    batch: u8,
-    due: Option<Instant>,
-    /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint. If tokio
-    /// resumed that task before the ready ones, writes would only be smaller.
+    /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint.
     gathering: Option<AppId>,
 }
 
@@ -37,7 +31,6 @@ impl Flusher {
         match self.unsent {
             1 => {
                 self.since = Some(now);
-                self.batch = self.batch.wrapping_add(1);
                 Unsent::First
             }
             2..=MAX_UNSENT => Unsent::More,
@@ -50,23 +43,9 @@ impl Flusher {
         self.unsent > 0
     }
 
-    /// Returns the sequence number of the unsent batch. It wraps around.
-    pub(crate) const fn batch(&self) -> u8 {
-        self.batch
-    }
-
-    /// Returns whether neither task has run in time.
-    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
-        self.has_unsent() && self.since.is_some_and(|since| since + MAX_DELAY <= now)
-    }
-
-    /// Limits how long events wait. Returns whether the timer task must be woken.
-    pub(crate) fn limit_delay(&mut self, now: Instant) -> bool {
-        let is_first = self.due.is_none();
-        if is_first {
-            self.due = Some(now + MAX_DELAY);
-        }
-        is_first
+    /// Returns whether the flush task has failed to run for so long.
+    pub(crate) fn has_waited(&self, time: Duration, now: Instant) -> bool {
+        self.has_unsent() && self.since.is_some_and(|since| since + time <= now)
     }
 
     pub(crate) const fn gathering(&self) -> Option<&AppId> {
@@ -88,13 +67,8 @@ impl Flusher {
         is_sooner
     }
 
-    /// Returns when the timer task must wake, given the `next` deadline of the other parts.
-    pub(crate) fn arm(&mut self, next: Option<Instant>) -> Option<Instant> {
-        self.armed = next.into_iter().chain(self.due).min();
-        self.armed
-    }
-
-    pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        self.due.take_if(|due| *due <= now);
+    /// Notes when the timer task wakes next.
+    pub(crate) const fn arm(&mut self, next: Option<Instant>) {
+        self.armed = next;
     }
 }

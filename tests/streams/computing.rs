@@ -26,6 +26,10 @@ async fn tokens(receipts: Receipts, _: JobContext, index: usize, mut output: Sen
         } else {
             output.send(token).await?;
         }
+        if token % 10 == 7 {
+            // The next token ends a burst.
+            continue;
+        }
         let receipt = receipts[index]
             .lock()
             .unwrap()
@@ -62,7 +66,9 @@ fn assert_tokens_leave(runtime: Runtime, streams: usize) {
                     .unwrap();
                 for token in 0..TOKENS {
                     assert_eq!(output.recv().await.unwrap(), Some(token));
-                    receipts.send(()).unwrap();
+                    if token % 10 != 7 {
+                        receipts.send(()).unwrap();
+                    }
                 }
                 assert_eq!(output.recv().await.unwrap(), None);
             };

@@ -14,10 +14,10 @@ use bytes::Bytes;
 use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner, Written};
 use nacp_proto::Payload;
 
-use super::backstop::Turn;
 use super::{Call, Driver, Flush, Invocation};
 use crate::budget::poll_cooperate;
 use crate::clock::now;
+use crate::executor::scheduler::is_polled_again;
 use crate::pending::streams::Half;
 use crate::run::Run;
 
@@ -28,12 +28,10 @@ const ITEMS_PER_UNIT: u8 = 8;
 #[derive(Debug)]
 pub struct StreamWriter {
     end: End,
-    /// Whether the next item can be written without a poll of the endpoint, and also without one of the backstop.
+    /// Whether the next item can be written without a poll of the endpoint.
     has_room: bool,
-    is_ready: bool,
-    turn: Turn,
-    /// The last flush that one of its items has joined.
-    batch: u8,
+    /// The backstop's count at the first write since this writer last yielded for it. So no item waits for two yields.
+    stand_ins: Option<usize>,
     must_close: bool,
     is_closed: bool,
 }
@@ -102,9 +100,7 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
     let writer = StreamWriter {
         end: end.clone(),
         has_room: false,
-        is_ready: false,
-        turn: Turn::default(),
-        batch: 0,
+        stand_ins: None,
         must_close: false,
         is_closed: false,
     };
@@ -164,22 +160,28 @@ impl StreamWriter {
     /// Polls for room for one item.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        if self.is_ready {
+        let stand_ins = self.end.driver.backstop.stand_ins();
+        if self.stand_ins.is_some_and(|then| then != stand_ins) && is_polled_again(cx) {
+            self.stand_ins = None;
+            return self.yield_for_acks(cx);
+        }
+        if self.has_room {
             return self.end.poll_turn(cx).map(Ok);
         }
-        self.poll_unready(cx)
+        ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
+        self.has_room = true;
+        Poll::Ready(Ok(()))
     }
 
-    fn poll_unready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        ready!(self.end.driver.backstop.poll_turn(cx, &mut self.turn));
-        if self.has_room {
-            ready!(self.end.poll_turn(cx));
-        } else {
-            ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
+    /// A handler's task also waits until the sockets have been read, as at a pause point.
+    fn yield_for_acks<T>(&self, cx: &Context<'_>) -> Poll<T> {
+        if let Job::Running(run) = &self.end.job
+            && run.is_current()
+        {
+            run.request_yield();
         }
-        self.is_ready = true;
-        self.turn.end();
-        Poll::Ready(Ok(()))
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 
     /// Sends an item, after [`poll_ready`](Self::poll_ready) has succeeded. It needs no flush.
@@ -207,20 +209,16 @@ impl StreamWriter {
     ) -> Result<(), StreamFailure> {
         let driver = &self.end.driver;
         let mut state = driver.lock();
-        (self.has_room, self.is_ready) = (false, false);
+        self.has_room = false;
+        self.stand_ins.get_or_insert(driver.backstop.stand_ins());
         let written = write(&mut state.endpoint, self.end.owner)?;
-        (self.has_room, self.is_ready) = (written.is_writable, written.is_writable);
+        self.has_room = written.is_writable;
         if written.fills_segment {
             driver
                 .scheduler
                 .hand_off(|| driver.unlock(state, now(), Flush::Now));
         } else if !state.flusher.has_unsent() {
-            // If this item has to be sent by the backstop, the next must yield.
-            self.is_ready = false;
             driver.unlock(state, now(), Flush::Later);
-        } else if self.batch != state.flusher.batch() {
-            // The same holds for the first item that joins another stream's flush.
-            (self.batch, self.is_ready) = (state.flusher.batch(), false);
         }
         Ok(())
     }

@@ -15,7 +15,9 @@ pub(super) async fn run(driver: Arc<Driver>) {
     loop {
         let due = {
             let state = &mut *driver.lock();
-            state.flusher.arm(state.poll_timeout())
+            let due = state.poll_timeout();
+            state.flusher.arm(due);
+            due
         };
         let sleeping = async {
             match due {
@@ -33,12 +35,8 @@ pub(super) async fn run(driver: Arc<Driver>) {
 
 /// Leaves the effects of an input to the flush task, which batches them with later ones.
 pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, now: Instant) {
-    let (scheduler, unsent) = (&driver.scheduler, state.flusher.postpone(now));
-    let needs_timer = scheduler.watchdog().is_some() && state.flusher.limit_delay(now);
+    let unsent = state.flusher.postpone(now);
     drop(state);
-    if needs_timer {
-        scheduler.hand_off(|| driver.timer.notify_one());
-    }
     match unsent {
         // It runs when the caller yields. On another thread it would send smaller batches and contend for the lock.
         Unsent::First => {
@@ -46,7 +44,9 @@ pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, n
             driver.flush.notify_one();
         }
         Unsent::More => {}
-        Unsent::TooMany => scheduler.hand_off(|| driver.feed(Flush::Now, |_, _| {})),
+        Unsent::TooMany => driver
+            .scheduler
+            .hand_off(|| driver.feed(Flush::Now, |_, _| {})),
     }
 }
 
@@ -54,7 +54,6 @@ pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, n
 pub(super) async fn flush(driver: Arc<Driver>) {
     loop {
         driver.flush.notified().await;
-        driver.backstop.handle_flush_task();
         driver.feed(Flush::Now, |_, _| {});
     }
 }
@@ -80,7 +79,6 @@ pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watc
 fn handle_timeout(driver: &Arc<Driver>, mut deferred: Box<Deferred>) {
     let mut expired = Vec::new();
     driver.feed(Flush::Into(&mut deferred), |state, now| {
-        state.flusher.handle_timeout(now);
         state.start_order.handle_timeout(now, &mut expired);
         state.endpoint.handle_timeout(now);
     });

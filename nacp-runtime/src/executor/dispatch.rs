@@ -25,7 +25,7 @@ pub(crate) async fn run<H: Host>(host: &Arc<H>, queues: &mut Queues<H>) -> (Answ
     };
     let ((sender, mut receiver), owner, lent) =
         (oneshot::channel(), Arc::clone(host), take(queues));
-    // Tokio runs a newly spawned task next on the same thread. Otherwise each batch would cost the wake-up of another.
+    // If a handler blocks, it blocks this task and not the reader.
     host.scheduler().spawn(async move {
         if let Err((_, queues)) = sender.send((poll_all(&owner, &lent), lent)) {
             respond(&owner, queues);

@@ -2,19 +2,17 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, MutexGuard};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use nacp_proto::Payload;
 
 use super::pace::Pace;
+use super::scheduler::FIRST_POLL;
 use super::shared_task::MAX_MEMBERS;
 use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Answers, Host, Running, SharedHandler};
 use crate::mutex::Mutex;
 use crate::run::Run;
-
-/// It wakes nothing, but a handler that is pending after its first poll is always polled again.
-pub(crate) static FIRST_POLL: &Waker = Waker::noop();
 
 /// One caller's requests that have not started. The node's limits on requests and jobs bound it.
 pub(crate) struct Queue<H>(Mutex<State<H>>);

@@ -1,11 +1,22 @@
-//! Keeps user code that computes from holding up the driver's tasks on tokio.
+//! Keeps user code that computes from holding up the driver's tasks. All that relies on how tokio schedules is explained here.
 //!
-//! Tokio puts the task that a worker thread woke or spawned last into that thread's LIFO slot, from which no other thread
-//! can steal it. It polls I/O and timers only when a thread is idle, or once in dozens of polls. Both assume short polls.
+//! Tokio is built for short polls. A worker thread reads sockets and fires timers only when it runs out of tasks, or once in dozens of
+//! polls. And it keeps the task that it has woken or spawned last in a private place, its *LIFO slot*, where idle workers do not look.
+//! So one long poll can delay a socket, a timer or a task although other threads are idle.
 //!
-//! Neither is a documented guarantee. If other threads could steal from the slot, [`Scheduler::hand_off`] would only waste an empty
-//! task. If a spawn no longer displaced the slot's task, or `yield_now` no longer polled I/O, messages would wait for a computation
-//! to end, and slow handlers would share a thread. The tests of computing handlers would then fail.
+//! The runtime works around that with the following behaviour, which tokio does not guarantee. `assumptions.rs` tests each row.
+//!
+//! | Assumption | Used by | If it no longer held |
+//! | --- | --- | --- |
+//! | The task that was woken or spawned last runs next, on the same thread. | [`dispatch`](super::dispatch), the flush task | Calls would cost more wake-ups, and writes would be smaller. |
+//! | A further spawn moves that task to where an idle worker takes it. | [`Scheduler::hand_off`] | A message would wait for its sender's computation. |
+//! | A task that wakes itself runs after those that are ready. | [`requeue`] | Slow handlers would share a thread, and writes would be smaller. |
+//! | `yield_now` resumes only after sockets and timers have been polled. | [`Scheduler::yield_to_io`] | ACKs and aborts would wait for dozens of computations. |
+//! | A wake from another thread reaches an idle worker, which takes over sockets and timers. | the [`Watchdog`] | A handler that blocks would stall its app. |
+//! | A waker that belongs to an executor has data. | [`is_polled_again`] | The sender of a stream would not yield for ACKs. |
+
+#[cfg(test)]
+mod assumptions;
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -25,6 +36,9 @@ thread_local! {
     /// Whether this thread has woken or spawned a driver task.
     static HAS_WOKEN: Cell<bool> = const { Cell::new(false) };
 }
+
+/// The waker of a handler's first poll. It wakes nothing, but a handler that is pending then is always polled again.
+pub(super) static FIRST_POLL: &Waker = Waker::noop();
 
 /// The runtime of a driver.
 #[derive(Debug)]
@@ -175,4 +189,9 @@ pub(crate) async fn requeue() {
         Poll::Pending
     })
     .await;
+}
+
+/// Returns `false` for a future that has only this one poll, as in `now_or_never`, so that it must not yield by choice.
+pub(crate) fn is_polled_again(cx: &Context<'_>) -> bool {
+    !cx.waker().data().is_null() || FIRST_POLL.will_wake(cx.waker())
 }

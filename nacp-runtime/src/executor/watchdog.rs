@@ -3,8 +3,6 @@
 //! Tokio's timers cannot, because the blocked worker may be the only one that was driving timers and I/O. The
 //! [`ticker`](super::ticker) thread does. Counting its ticks keeps clock reads off the fast path, and ignores time for which the
 //! whole process was suspended.
-//!
-//! It relies on a wake-up from outside the runtime reaching an idle worker. Without that, a blocked handler would stall its app.
 
 use std::pin::pin;
 use std::sync::Arc;
