@@ -148,7 +148,7 @@ impl Link {
             State::Online { .. } | State::Dropped => {}
         }
         if state.is_online() {
-            visit(self.outbound.ack_deadline(), Due::Ack);
+            visit(self.outbound.ack_deadline(&self.cx), Due::Ack);
         }
         visit(self.liveness.deadline(), Due::HeartbeatTimeout);
         visit(self.liveness.next_heartbeat(), Due::Heartbeat);
@@ -240,8 +240,8 @@ impl Link {
     /// Behind a gateway: returns whether a slow transfer explains the timeout that has expired.
     pub(crate) fn is_delayed(&mut self, route: &mut Peer, out: &mut Out) -> bool {
         let (cx, liveness) = (&self.cx, &mut self.liveness);
-        let overdue = self.outbound.overdue(out.now());
-        liveness.is_delayed(cx, self.outbound.ack_deadline(), route, out.now())
+        let overdue = self.outbound.overdue(cx, out.now());
+        liveness.is_delayed(cx, self.outbound.ack_deadline(cx), route, out.now())
             && !overdue.is_some_and(|place| liveness.is_lost(cx, place, route, out))
     }
 

@@ -23,6 +23,8 @@ pub(crate) struct Record {
     pub(crate) is_cancelled: bool,
     /// Whether it must not be replayed to a new instance of the app.
     pub(crate) is_at_most_once: bool,
+    /// Whether it is a request that a notice of its abandonment may overtake.
+    pub(crate) repeats_notice: bool,
     /// Keeps a large payload charged while other links hold it too.
     pub(crate) _share: Option<Box<Share>>,
 }

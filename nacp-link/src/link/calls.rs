@@ -25,7 +25,7 @@ use streams::Streams;
 
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
-    waiting: HashMap<MessageId, Call>,
+    waiting: HashMap<MessageId, Waiter>,
     deadlines: Option<Box<Deadlines>>,
     streams: Streams,
     /// `Some` while a notice of abandoned calls is unanswered.
@@ -46,7 +46,7 @@ struct Ending {
 
 /// The waiter for a response.
 #[derive(Debug)]
-pub(super) struct Call {
+pub(super) struct Waiter {
     pub(super) kind: CallKind,
     pub(super) token: Option<Token>,
     pub(super) deadline: Option<Instant>,
@@ -71,7 +71,7 @@ pub(super) enum CallKind {
     Part(MessageId),
 }
 
-impl Call {
+impl Waiter {
     /// Creates a call of the link's own, without a token or a timeout.
     pub(super) const fn internal(kind: CallKind) -> Self {
         Self {
@@ -85,7 +85,7 @@ impl Call {
 
 impl Calls {
     #[inline]
-    pub(super) fn insert(&mut self, id: MessageId, call: Call) {
+    pub(super) fn insert(&mut self, id: MessageId, call: Waiter) {
         if let Some(at) = call.deadline {
             let deadlines = self.deadlines.get_or_insert_default();
             deadlines.insert(at, id.clone());
@@ -94,7 +94,7 @@ impl Calls {
     }
 
     #[inline]
-    pub(super) fn remove(&mut self, id: &MessageId) -> Option<Call> {
+    pub(super) fn remove(&mut self, id: &MessageId) -> Option<Waiter> {
         let call = self.waiting.remove(id)?;
         if let Some(at) = call.deadline
             && let Some(deadlines) = &mut self.deadlines
@@ -106,7 +106,13 @@ impl Calls {
 
     /// Settles a removed call with its response.
     #[inline]
-    pub(super) fn complete(&mut self, cx: &Context, call: Call, response: Response, out: &mut Out) {
+    pub(super) fn complete(
+        &mut self,
+        cx: &Context,
+        call: Waiter,
+        response: Response,
+        out: &mut Out,
+    ) {
         if !response.outcome.is_ok() {
             call.report_if_unavailable(&response, out);
         }
@@ -148,7 +154,7 @@ impl Calls {
         if self.streams.is_closing(parent_id) {
             return true;
         }
-        let Some(Call {
+        let Some(Waiter {
             kind: CallKind::Job(items),
             token,
             ..
@@ -191,7 +197,7 @@ impl Calls {
     /// Gives a call that has just expired another deadline.
     pub(super) fn extend(&mut self, id: MessageId, deadline: Option<Instant>) {
         if let Some(call) = self.waiting.remove(&id) {
-            self.insert(id, Call { deadline, ..call });
+            self.insert(id, Waiter { deadline, ..call });
         }
     }
 

@@ -53,7 +53,7 @@ impl Link {
 
     /// Returns the connection to which the link has something to submit.
     pub(crate) fn ready_at(&self) -> Option<PeerId> {
-        let is_ready = self.outbound.has_backlog() || self.cx.session.is_sentinel_due();
+        let is_ready = self.outbound.has_work() || self.cx.session.is_sentinel_due();
         self.peer().filter(|_| is_ready)
     }
 
@@ -64,9 +64,9 @@ impl Link {
         if cx.session.is_sentinel_due() {
             cx.session.send_sentinel(&cx.app, &cx.config, peer, out);
         }
-        while self.outbound.has_backlog() && !self.cx.session.is_in_doubt() {
+        while self.outbound.has_work() && !self.cx.session.is_in_doubt() {
             match self.outbound.submit(&self.cx, peer, out) {
-                Ok(Submission::Sent) if !peer.is_contended() => {}
+                Ok(Submission::Progress) if !peer.is_contended() => {}
                 Ok(Submission::Done) => break,
                 Ok(submission) => return submission,
                 Err(place) => self.discard(place, Undeliverable::TOO_LARGE, out),
@@ -114,7 +114,13 @@ impl Link {
             self.liveness.handle_ack(id);
             return true;
         }
-        self.outbound.acknowledge(&self.cx, id, out) || self.liveness.marker_arrived(id)
+        let Some(record) = self.outbound.acknowledge(&self.cx, id, out) else {
+            return self.liveness.marker_arrived(id);
+        };
+        if record.repeats_notice {
+            self.notify_abandoned(id, out);
+        }
+        true
     }
 
     // ---- undeliverable messages

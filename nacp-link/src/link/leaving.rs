@@ -6,7 +6,7 @@ use nacp_proto::{Body, MessageId, Payload};
 use nacp_queue::Rank;
 
 use super::Link;
-use super::calls::{Call, CallKind};
+use super::calls::{CallKind, Waiter};
 use super::state::State;
 use crate::Undelivered;
 use crate::answer::is_unavailable;
@@ -21,7 +21,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 impl Link {
     pub(super) fn send_unregister(&mut self, out: &mut Out) {
         // It is small and never waits for capacity, so it cannot be refused.
-        let call = Call::internal(CallKind::Unregister);
+        let call = Waiter::internal(CallKind::Unregister);
         if self.cx.session.is_foreign() {
             return drop(self.call(Body::Unregister, Rank::Exempt, call, out));
         }

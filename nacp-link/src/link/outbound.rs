@@ -10,6 +10,7 @@
 
 mod capacity;
 mod encoding;
+mod overtaking;
 mod poison;
 mod submission;
 
@@ -29,6 +30,7 @@ use crate::out::{self, Out};
 use crate::record::Record;
 use crate::report::{MessageReport, Reason};
 use capacity::Backpressure;
+use overtaking::WaitingSignals;
 use poison::PoisonDetector;
 
 #[derive(Debug)]
@@ -38,6 +40,7 @@ pub(crate) struct Outbound {
     connection: u32,
     poison: PoisonDetector,
     backpressure: Backpressure,
+    waiting_signals: WaitingSignals,
     /// Counts the payloads that are charged once for all links that hold them.
     shared: Option<Account>,
     submitted: u64,
@@ -52,6 +55,7 @@ impl Outbound {
             connection: 0,
             poison: PoisonDetector::default(),
             backpressure: Backpressure::default(),
+            waiting_signals: WaitingSignals::new(),
             shared: None,
             submitted: 0,
             replayed: 0,
@@ -60,30 +64,34 @@ impl Outbound {
 
     // ---- acknowledgement
 
-    /// Settles a record on its ACK or response. Returns `false` if there is no such record.
+    /// Settles a record on its ACK or response. Returns it, unless there is none.
     #[inline]
-    pub(super) fn acknowledge(&mut self, cx: &Context, id: &MessageId, out: &mut Out) -> bool {
-        let Some(record) = &self.remove(id) else {
-            return false;
-        };
+    pub(super) fn acknowledge(
+        &mut self,
+        cx: &Context,
+        id: &MessageId,
+        out: &mut Out,
+    ) -> Option<Record> {
+        let record = self.remove(id)?;
         self.poison.acknowledged();
         if let Some(sent) = record.submitted_at
-            && !encoding::has_patient_ack(cx, record, out)
+            && !encoding::has_patient_ack(cx, &record, out)
         {
             out.acknowledged(sent);
         }
         out.delivered(record.token);
         out.touch(cx.key);
-        true
+        Some(record)
     }
 
-    pub(super) fn ack_deadline(&self) -> Option<Instant> {
-        self.outbox.next_deadline()
+    pub(super) fn ack_deadline(&self, cx: &Context) -> Option<Instant> {
+        Some(self.outbox.next_deadline()?).max(self.signal_deadline(cx))
     }
 
     /// Returns the record whose ACK timeout has expired.
-    pub(super) fn overdue(&self, now: Instant) -> Option<Place> {
-        self.outbox.due(now).map(|(place, _)| place)
+    pub(super) fn overdue(&self, cx: &Context, now: Instant) -> Option<Place> {
+        let (place, _) = self.outbox.due(now)?;
+        (self.ack_deadline(cx)? <= now).then_some(place)
     }
 
     pub(crate) fn report_ack_timeout(&self, out: &mut Out) {
@@ -141,7 +149,7 @@ impl Outbound {
     /// Keeps a message from being sent or replayed. Returns `true` if it was never submitted.
     pub(super) fn cancel(&mut self, id: &MessageId) -> bool {
         let part = self.place_of(id).and_then(|place| self.outbox.part(place));
-        if part == Some(Part::Backlog) {
+        if part == Some(Part::Backlog) || self.is_unsent(id) {
             return self
                 .remove(id)
                 .is_some_and(|record| record.submitted_at.is_none());

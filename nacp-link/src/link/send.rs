@@ -4,7 +4,7 @@ use nacp_proto::{Body, MessageId, RequestKind, Signal, Text};
 use nacp_queue::Rank;
 
 use super::Link;
-use super::calls::{ABANDON, Call, CallKind, Items};
+use super::calls::{ABANDON, CallKind, Items, Waiter};
 use super::outbound::Outgoing;
 use crate::out::Out;
 use crate::request::opens_streams;
@@ -18,7 +18,7 @@ impl Link {
         &mut self,
         body: impl Outgoing,
         rank: Rank,
-        call: Call,
+        call: Waiter,
         out: &mut Out,
     ) -> Result<MessageId, Refused> {
         let id = self.enqueue(body, rank, None, out)?;
@@ -34,7 +34,7 @@ impl Link {
         out: &mut Out,
     ) -> Result<MessageId, Refused> {
         self.cx.accepts_sends()?;
-        let call = Call {
+        let call = Waiter {
             kind: match request.kind {
                 RequestKind::Ability => CallKind::Ability,
                 RequestKind::Event => CallKind::Job(Items::default()),
@@ -83,7 +83,7 @@ impl Link {
         out: &mut Out,
     ) -> Result<u64, Refused> {
         self.cx.accepts_sends()?;
-        let call = Call {
+        let call = Waiter {
             kind: CallKind::Subscribe,
             token: Some(token),
             deadline: out.after(self.cx.config.response_timeout),
@@ -98,7 +98,7 @@ impl Link {
         let Some(stream) = self.calls.streams_mut().remove(old) else {
             return;
         };
-        let call = Call::internal(CallKind::Subscribe);
+        let call = Waiter::internal(CallKind::Subscribe);
         match self.call(subscribe_body(stream.pattern()), Rank::Exempt, call, out) {
             Ok(id) => self.calls.streams_mut().renew(id, stream),
             Err(_) => stream.end(&self.cx, StreamEnd::Undelivered(Undelivered::TooLarge), out),
@@ -135,7 +135,7 @@ impl Link {
 
     fn send_unsubscribe(&mut self, id: MessageId, token: Option<Token>, out: &mut Out) {
         self.calls.streams_mut().close(id.clone());
-        let call = Call {
+        let call = Waiter {
             kind: CallKind::Unsubscribe(id.clone()),
             token,
             deadline: token.and_then(|_| out.after(self.cx.config.response_timeout)),
@@ -206,6 +206,7 @@ impl Link {
 
     /// Names a request in the next notice.
     pub(crate) fn notify_abandoned(&mut self, id: &MessageId, out: &mut Out) {
+        self.outbound.note_notice(&self.cx, id);
         if self.cx.session.supports(WireLevel::NOTICES) && self.calls.queue_abandoned(id) {
             out.touch(self.cx.key);
             self.send_abandoned(out);
@@ -229,7 +230,7 @@ impl Link {
             payload,
             options: None,
         };
-        let call = Call::internal(CallKind::Abandon);
+        let call = Waiter::internal(CallKind::Abandon);
         if self.call(body, Rank::Exempt, call, out).is_ok() {
             self.calls.notice_sent(rest);
         }

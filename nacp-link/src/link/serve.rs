@@ -6,7 +6,7 @@ use nacp_proto::{Body, MessageId, Outcome, Payload, RequestKind, RequestOptions,
 use nacp_queue::Rank;
 
 use super::Link;
-use super::calls::{Call, CallKind};
+use super::calls::{CallKind, Waiter};
 use super::inbound::{self, Progress};
 use crate::out::Out;
 use crate::record::Record;
@@ -210,10 +210,10 @@ impl Link {
             Tell::Part => CallKind::Part(request.clone()),
             Tell::State => CallKind::Status,
         };
-        let call = Call {
+        let call = Waiter {
             token,
             deadline: self.tell_deadline(out),
-            ..Call::internal(kind)
+            ..Waiter::internal(kind)
         };
         self.call(body, Rank::Usual, call, out).map(drop)
     }

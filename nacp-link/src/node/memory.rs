@@ -10,7 +10,7 @@ const RELAY_ALLOWANCE: u64 = 64 << 10;
 
 /// The owner of an account that outlives individual links and connections.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-enum Holder {
+enum AccountOwner {
     /// A dropped app that still has memory charged to it.
     App(AppId),
     /// All connections from one source.
@@ -25,7 +25,7 @@ pub(super) struct Memory {
     all: Account,
     /// The usage at which eviction begins.
     mark: u64,
-    holders: HashMap<Holder, Account>,
+    holders: HashMap<AccountOwner, Account>,
     /// The number of holders at which empty ones are swept.
     most_holders: usize,
     /// The usage at which to evict again, since evicted memory may not be freed immediately.
@@ -48,7 +48,7 @@ impl Memory {
 
     /// Returns an app's own account.
     pub(super) fn of_app(&mut self, app: &AppId) -> Account {
-        let left = self.holders.remove(&Holder::App(app.clone()));
+        let left = self.holders.remove(&AccountOwner::App(app.clone()));
         left.unwrap_or_else(|| self.all.part())
     }
 
@@ -56,13 +56,15 @@ impl Memory {
     pub(super) fn of_source(&mut self, source: Source) -> Account {
         self.tidy();
         let all = &self.all;
-        let account = self.holders.entry(Holder::Source(source));
+        let account = self.holders.entry(AccountOwner::Source(source));
         account.or_insert_with(|| all.part()).part()
     }
 
     /// Returns the account that counts what waits for the apps of a source.
     pub(super) fn outboxes_of(&mut self, source: Source) -> &Account {
-        self.holders.entry(Holder::Outboxes(source)).or_default()
+        self.holders
+            .entry(AccountOwner::Outboxes(source))
+            .or_default()
     }
 
     pub(super) fn sharing(&self) -> Sharing {
@@ -73,14 +75,14 @@ impl Memory {
     pub(super) fn dropped(&mut self, app: &AppId, account: Account) {
         if account.payer().is_none() && account.used() > 0 {
             self.tidy();
-            self.holders.insert(Holder::App(app.clone()), account);
+            self.holders.insert(AccountOwner::App(app.clone()), account);
         }
     }
 
     /// Forgets holders of whom nothing is left, now and then.
     fn tidy(&mut self) {
         if self.holders.len() >= self.most_holders {
-            let is_in_use = |_: &Holder, account: &mut Account| account.parts() > 0;
+            let is_in_use = |_: &AccountOwner, account: &mut Account| account.parts() > 0;
             self.holders.retain(is_in_use);
             self.most_holders = 1024.max(2 * self.holders.len());
         }

@@ -67,7 +67,7 @@ impl Node {
                 continue;
             };
             match link.submit(peer, &mut self.out) {
-                Submission::Sent => peer.pass_turn(),
+                Submission::Progress => peer.pass_turn(),
                 // It stays the first, so that a large message gets its room.
                 Submission::NoRoom => return,
                 Submission::Done => peer.leave_line(),

@@ -1,5 +1,7 @@
 //! Apps behind our gateways (specification, section 9).
 
+mod overtaking;
+
 use nacp_link::{Admittance, LinkState, MessageReport, Verdict};
 use nacp_proto::{Body, Message, MessageId, Native, PeerInfo, RequestOptions, Response, Signal};
 use nacp_test_support::link::{

@@ -4,13 +4,13 @@
 
 use nacp_proto::{MessageId, Response};
 
-use super::{Call, Calls};
+use super::{Calls, Waiter};
 use crate::answer::is_unavailable;
 use crate::ids::sorted_ids;
 use crate::out::Out;
 use crate::{Event, Token};
 
-impl Call {
+impl Waiter {
     /// Returns the token to report if the app's present session has not started this request.
     fn movable_token(&self, out: &Out) -> Option<Token> {
         self.token

@@ -109,6 +109,7 @@ impl Outbound {
             submitted_at: None,
             is_cancelled: false,
             is_at_most_once: false,
+            repeats_notice: false,
         })
     }
 

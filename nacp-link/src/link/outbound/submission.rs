@@ -24,8 +24,8 @@ const RELAYED_STEP: u64 = 1 << 20;
 /// The result of a link's turn at its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Submission {
-    /// It has submitted a record, and may have more.
-    Sent,
+    /// It has dealt with one record, and may have more.
+    Progress,
     /// The connection has no room for the next record.
     NoRoom,
     /// It has nothing to submit now.
@@ -44,11 +44,12 @@ pub(crate) enum Acceptance {
 }
 
 impl Outbound {
-    pub(crate) fn has_backlog(&self) -> bool {
-        self.outbox.load(Part::Backlog).count > 0
+    /// Returns whether there is a record to submit.
+    pub(crate) fn has_work(&self) -> bool {
+        self.outbox.load(Part::Backlog).count > 0 || self.released_signal().is_some()
     }
 
-    /// Submits the oldest record of the backlog. Fails with its place if it is too large for the present route.
+    /// Submits the oldest record that may leave. Fails with its place if it is too large for the present route.
     #[inline]
     pub(crate) fn submit(
         &mut self,
@@ -56,7 +57,13 @@ impl Outbound {
         peer: &mut Peer,
         out: &mut Out,
     ) -> Result<Submission, Place> {
-        while let Some(next) = self.outbox.peek() {
+        loop {
+            if let Some(place) = self.released_signal() {
+                return Ok(self.submit_released(cx, place, peer, out));
+            }
+            let Some(next) = self.outbox.peek() else {
+                return Ok(Submission::Done);
+            };
             let place = next.place;
             if next.record.is_cancelled {
                 self.outbox.remove(place);
@@ -68,16 +75,42 @@ impl Outbound {
                 return Err(place);
             }
             if !self.may_submit(cx, next.record.rank, bytes, next.span) {
-                break;
+                return Ok(Submission::Done);
             }
-            let ignores_window = cx.config.is_strict() && self.has_memory(cx);
-            if !ignores_window && !peer.has_room_for(bytes, &cx.config.legacy) {
+            if !self.has_room_at(cx, peer, bytes) {
                 return Ok(Submission::NoRoom);
             }
-            self.hand_over(cx, place, encoded, peer, out);
-            return Ok(Submission::Sent);
+            if !self.defer_signal(cx, peer, out) {
+                self.outbox.submit();
+                self.hand_over(cx, place, encoded, peer, out);
+            }
+            return Ok(Submission::Progress);
         }
-        Ok(Submission::Done)
+    }
+
+    /// Sends the oldest signal that has [waited](super::overtaking), unless it has been cancelled meanwhile.
+    fn submit_released(
+        &mut self,
+        cx: &Context,
+        place: Place,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) -> Submission {
+        let record = self.outbox.get(place).filter(|it| !it.is_cancelled);
+        match record.map(|record| self.for_route(cx, record, out)) {
+            Some(encoded) if !self.has_room_at(cx, peer, encoded.len() as u64) => {
+                return Submission::NoRoom;
+            }
+            Some(encoded) => self.hand_over(cx, place, encoded, peer, out),
+            None => drop(self.outbox.remove(place)),
+        }
+        self.waiting_signals.pop_front();
+        Submission::Progress
+    }
+
+    fn has_room_at(&self, cx: &Context, peer: &Peer, bytes: u64) -> bool {
+        let ignores_window = cx.config.is_strict() && self.has_memory(cx);
+        ignores_window || peer.has_room_for(bytes, &cx.config.legacy)
     }
 
     /// Returns whether ack-pending, the app's deduplication window and its gateway have room for one more record.
@@ -113,7 +146,6 @@ impl Outbound {
         peer: &mut Peer,
         out: &mut Out,
     ) {
-        self.outbox.submit();
         let Some(record) = self.outbox.get_mut(place) else {
             return;
         };
@@ -203,6 +235,7 @@ impl Outbound {
     /// Returns the ack-pending and in-flight records to the head of the backlog, in order.
     pub(crate) fn rewind(&mut self) {
         self.outbox.set_back();
+        self.waiting_signals.clear();
         self.connection = self.connection.wrapping_add(1);
     }
 }

@@ -39,7 +39,6 @@ const BOUNDS: &[(&str, u64, u64)] = &[
     ("exempt: queued in a link's backlog", 0, 1),
     ("exempt: replayed", 5, 60),
     ("exempt: resubmitted by key", 15, 80),
-    ("exempt: signal before its request", 50, 200),
 ];
 
 impl Counts {
@@ -103,10 +102,6 @@ pub(super) fn check(scene: &Scene, counts: &mut Counts) {
 fn count_situations(scene: &Scene, Record { plan, seen }: &Record, counts: &mut Counts) {
     counts.add("requests", true);
     counts.add("renewed subscription", seen.is_renewed);
-    counts.add(
-        "exempt: signal before its request",
-        !seen.early_signals.is_empty(),
-    );
     counts.add("exempt: misbound", seen.was_misbound);
     let has_moved = seen.attempts.len() > 1;
     counts.add("moved and aborted", has_moved && seen.is_aborted);
@@ -229,7 +224,10 @@ fn check_end(scene: &Scene, record: &Record, (at, end): (u64, &End), counts: &mu
             }
         }
         // The client cannot tell that it did not cause them (4.4.3).
-        End::Unanswered(Poisoned) if seen.attempts.iter().any(|it| it.restarts >= 3) => {
+        End::Unanswered(Poisoned)
+            if plan.kind != Kind::Subscription
+                && seen.attempts.iter().any(|it| it.restarts >= 3) =>
+        {
             counts.add("exempt: poisoned by three restarts", true);
         }
         _ => panic!("a request fails without cause: {record:?}"),

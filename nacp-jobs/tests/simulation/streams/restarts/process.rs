@@ -117,12 +117,10 @@ impl Program for Process {
     fn handle(&mut self, scene: &mut Scene, input: Input) {
         match &input {
             Input::Dial(_) if self.server.is_terminating() => return,
-            Input::Read(socket, bytes) if scene.env.network.is_open(*socket) => {
-                if self.is_client() {
-                    self.note_response(scene, bytes);
-                } else if scene.has_mishaps && self.host.index != GATEWAY {
-                    self.note_arrival(scene, bytes);
-                }
+            Input::Read(socket, bytes)
+                if self.is_client() && scene.env.network.is_open(*socket) =>
+            {
+                self.note_response(scene, bytes)
             }
             _ => {}
         }

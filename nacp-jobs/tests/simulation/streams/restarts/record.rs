@@ -37,8 +37,6 @@ pub(super) struct Seen {
     pub(super) was_misbound: bool,
     /// Whether each signal was reported as delivered.
     pub(super) signals: Vec<bool>,
-    /// The signals that a fabric has delivered before their request. A worker acknowledges and discards them.
-    pub(super) early_signals: Vec<usize>,
     pub(super) items: Vec<u32>,
     /// The gap before each event of a subscription.
     pub(super) events: Vec<Option<u64>>,
@@ -50,8 +48,6 @@ pub(super) struct Seen {
 pub(super) struct Attempt {
     pub(super) id: MessageId,
     pub(super) server: usize,
-    /// Whether a gateway has delivered it to an online link.
-    pub(super) has_arrived: bool,
     /// Until its client has the response, or drops the link.
     pub(super) is_open: bool,
     /// Whether the link went offline while it was open.
@@ -173,7 +169,6 @@ impl Scene {
                 } else {
                     tapped.to
                 },
-                has_arrived: false,
                 is_open: true,
                 was_offline: false,
                 is_in_doubt: false,

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use nacp_jobs::{Effect, RunId, StreamOwner};
 use nacp_link::{Answer, Cause, Event, RunningId, SubscriptionId};
-use nacp_proto::{Body, MessageId, Payload, Signal};
+use nacp_proto::{MessageId, Payload, Signal};
 
 use super::plan::{Action, Kind, Stop};
 use super::process::Process;
-use super::record::{Record, Run, decode, index_in};
+use super::record::{Record, Run, index_in};
 use super::world::Scene;
 use crate::streams::host::index_of;
 
@@ -135,28 +134,6 @@ impl Process {
         }
     }
 
-    pub(super) fn note_arrival(&self, scene: &mut Scene, bytes: &Bytes) {
-        let message = decode(bytes);
-        if !matches!(message.body, Body::Request { .. } | Body::Signal { .. })
-            || !self.is_online(index_of(&message.from))
-        {
-            return;
-        }
-        for Record { seen, .. } in &mut scene.records {
-            for attempt in seen.attempts.iter_mut().filter(|it| !it.has_arrived) {
-                attempt.has_arrived = attempt.id == message.id;
-                if let Body::Signal {
-                    parent_id,
-                    signal: Signal::Normal(number),
-                } = &message.body
-                    && *parent_id == attempt.id
-                {
-                    seen.early_signals.push(number.decode().unwrap());
-                }
-            }
-        }
-    }
-
     fn start(&mut self, scene: &mut Scene, task: Task, request: MessageId, argument: &Payload) {
         assert!(
             !self.server.is_terminating(),
@@ -231,9 +208,7 @@ impl Process {
             return is_done;
         }
         let received = &seen.runs[handler.run].signals;
-        let has_all = (0..seen.signals.len()).all(|it| {
-            !seen.signals[it] || received.contains(&it) || seen.early_signals.contains(&it)
-        });
+        let has_all = (0..seen.signals.len()).all(|it| !seen.signals[it] || received.contains(&it));
         assert!(
             env.at < handler.since + SIGNAL_PATIENCE,
             "18.2 a signal does not move with its job: {record:?}"

@@ -1,0 +1,83 @@
+//! Keeps what refers to a request from arriving before it (specification, 9.6).
+//!
+//! A gateway can lose or delay a request and deliver what follows it. The app would then acknowledge a signal or a notice, and
+//! discard it. So a signal waits until its request has left the outbox. An abort or a notice is urgent: it is sent at once, and again
+//! at that point.
+//!
+//! A waiting signal keeps its place in the outbox, and counts as submitted. So the caps, a rewind and the end of a session treat it
+//! like any other record, and later records pass it.
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use nacp_proto::{Body, MessageId, MessageType, Signal};
+use nacp_queue::Place;
+
+use super::Outbound;
+use crate::link::context::Context;
+use crate::out::{self, Out};
+use crate::peer::Peer;
+use crate::record::Record;
+
+/// The signals that have been passed over on the present route, oldest first, each with its request.
+pub(super) type WaitingSignals = VecDeque<(Place, MessageId)>;
+
+impl Outbound {
+    /// Passes over the next record of the backlog if it is a signal that must wait. Returns whether it did.
+    pub(super) fn defer_signal(&mut self, cx: &Context, peer: &mut Peer, out: &mut Out) -> bool {
+        let next = self
+            .outbox
+            .peek()
+            .filter(|it| is_relayed_signal(cx, it.record));
+        let Some(Body::Signal { parent_id, signal }) =
+            next.and_then(|it| Some(out::read(&it.record.encoded)?.body))
+        else {
+            return false;
+        };
+        let is_abort = signal == Signal::Abort;
+        let follows_another = !is_abort && !self.waiting_signals.is_empty();
+        if !self.holds(&parent_id) && !follows_another {
+            return false;
+        }
+        if let Some(place) = self.outbox.submit() {
+            self.waiting_signals.push_back((place, parent_id.clone()));
+        }
+        if is_abort {
+            // The copy has an id of its own, or the app would take the record for its duplicate.
+            peer.send_bulk(&cx.app, Body::Signal { parent_id, signal }, out);
+        }
+        true
+    }
+
+    /// Returns the oldest waiting signal if it may leave. An unregister waits for nothing, and must be the last message.
+    pub(super) fn released_signal(&self) -> Option<Place> {
+        let (place, request) = self.waiting_signals.front()?;
+        let next = self.outbox.peek().map(|it| it.record.message_type);
+        let is_released = !self.holds(request)
+            || self.outbox.get(*place).is_none()
+            || next == Some(MessageType::Unregister);
+        is_released.then_some(*place)
+    }
+
+    /// Returns the earliest end of the oldest record's ACK timeout, if that is a signal. The acceptance of a later record may have
+    /// started the timeout while the signal was still waiting.
+    pub(super) fn signal_deadline(&self, cx: &Context) -> Option<Instant> {
+        cx.state.gateway()?;
+        let (_, oldest) = self.outbox.iter().next()?;
+        let sent = oldest
+            .submitted_at
+            .filter(|_| is_relayed_signal(cx, oldest))?;
+        sent.checked_add(cx.config.ack_timeout)
+    }
+
+    /// Notes that a notice names a request. If the notice can overtake it, the request's ACK will repeat the notice.
+    pub(crate) fn note_notice(&mut self, cx: &Context, request: &MessageId) {
+        if let Some(record) = self.get_mut(request) {
+            record.repeats_notice = cx.state.gateway().is_some();
+        }
+    }
+}
+
+fn is_relayed_signal(cx: &Context, record: &Record) -> bool {
+    record.message_type == MessageType::Signal && cx.state.gateway().is_some()
+}

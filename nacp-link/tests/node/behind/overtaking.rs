@@ -1,0 +1,156 @@
+//! What refers to a request does not reach the app before it, whatever the gateway loses (specification, 9.6).
+
+use nacp_link::Token;
+
+use super::*;
+
+/// How the log shows a request whose payload is not a label.
+const NOTICE: &str = "request request";
+
+/// `z` is online behind the gateway, and has not acknowledged the job `e1`. Returns the job's request.
+fn with_job() -> (World, Hand, MessageId) {
+    let (mut world, gateway) = with_hand();
+    let (_, job) = world.start(0, "z", "e1");
+    world.run();
+    answer_introduction(&mut world, &gateway, 1);
+    (world, gateway, job)
+}
+
+fn send(world: &mut World, job: &MessageId, signal: Signal) -> (Token, MessageId) {
+    let (now, token) = (world.now(), world.token());
+    let sent = world
+        .node(0)
+        .signal(now, &app("z"), job, &signal, Some(token));
+    world.run();
+    (token, sent.unwrap())
+}
+
+fn input(label: &str) -> Signal {
+    Signal::Normal(payload(label))
+}
+
+#[test]
+fn signals_wait_in_order_for_the_ack_of_their_request_and_delay_no_call() {
+    let (mut world, gateway, job) = with_job();
+    let mark = world.mark();
+    let (token, first) = send(&mut world, &job, input("m1"));
+    world.request(0, "z", "r1");
+    send(&mut world, &job, input("m2"));
+    assert_eq!(gateway.heard_since(&world, mark), ["request r1"]);
+
+    say(&mut world, &gateway, "z", ack(job.clone()));
+    send(&mut world, &job, input("m3"));
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["request r1", "signal m1", "signal m2", "signal m3"]
+    );
+    say(&mut world, &gateway, "z", ack(first));
+    assert_eq!(world.outcome(0, token), "delivered");
+}
+
+#[test]
+fn a_signal_follows_the_replay_of_a_lost_request() {
+    let (mut world, gateway, job) = with_job();
+    send(&mut world, &job, input("m1"));
+    world.advance(secs(10));
+    assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
+    answer_introduction(&mut world, &gateway, 1);
+    assert_eq!(times(&world, &gateway, "request e1"), [0, 10]);
+    assert_eq!(times(&world, &gateway, "signal m1"), []);
+
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(times(&world, &gateway, "signal m1"), [10]);
+}
+
+#[test]
+fn the_ack_timeout_of_a_signal_starts_when_it_leaves() {
+    let (mut world, gateway, job) = with_job();
+    send(&mut world, &job, input("m1"));
+    let (_, later) = world.start(0, "z", "e2");
+    world.advance(secs(9));
+    say(&mut world, &gateway, "z", ack(job));
+    say(&mut world, &gateway, "z", ack(later));
+    world.advance(ms(9_999));
+    assert_eq!(world.state(0, "z"), Some(LinkState::Online));
+    world.advance(ms(1));
+    assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
+}
+
+#[test]
+fn a_waiting_signal_can_be_withdrawn() {
+    let (mut world, gateway, job) = with_job();
+    let mark = world.mark();
+    let (_, first) = send(&mut world, &job, input("m1"));
+    send(&mut world, &job, input("m2"));
+    let now = world.now();
+    assert!(world.node(0).withdraw(now, &app("z"), &first));
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(gateway.heard_since(&world, mark), ["signal m2"]);
+}
+
+#[test]
+fn waiting_signals_precede_an_unregister() {
+    let (mut world, gateway, job) = with_job();
+    let mark = world.mark();
+    send(&mut world, &job, input("m1"));
+    world.disconnect(0, "z");
+    world.run();
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["signal m1", "unregister"]
+    );
+}
+
+#[test]
+fn an_abort_leaves_at_once_and_is_delivered_by_its_repeat() {
+    let (mut world, gateway, job) = with_job();
+    let mark = world.mark();
+    send(&mut world, &job, input("m1"));
+    let (token, abort) = send(&mut world, &job, Signal::Abort);
+    assert_eq!(gateway.heard_since(&world, mark), ["signal abort"]);
+    let early = gateway.last_id(&world, "signal abort");
+    say(&mut world, &gateway, "z", ack(early));
+    assert_eq!(world.outcome(0, token), "pending");
+
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["signal abort", "signal m1", "signal abort"]
+    );
+    say(&mut world, &gateway, "z", ack(abort));
+    assert_eq!(world.outcome(0, token), "delivered");
+}
+
+#[test]
+fn an_abort_of_an_acknowledged_request_is_sent_once_and_waits_for_no_other_job() {
+    let (mut world, gateway, job) = with_job();
+    say(&mut world, &gateway, "z", ack(job.clone()));
+    let (_, other) = world.start(0, "z", "e2");
+    send(&mut world, &other, input("m1"));
+    let mark = world.mark();
+    send(&mut world, &job, Signal::Abort);
+    say(&mut world, &gateway, "z", ack(other));
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["signal abort", "signal m1"]
+    );
+}
+
+#[test]
+fn a_notice_leaves_at_once_and_is_repeated_at_the_ack_of_its_request() {
+    let (mut world, gateway, job) = with_job();
+    let (mark, now) = (world.mark(), world.now());
+    world.node(0).abandon_job(now, &app("z"), &job);
+    world.run();
+    assert_eq!(gateway.heard_since(&world, mark), [NOTICE]);
+    let first = gateway.last(&world, NOTICE).clone();
+    let named: Vec<MessageId> = first.body.payload().unwrap().decode().unwrap();
+    assert_eq!(named, std::slice::from_ref(&job));
+    let response = Response::ok(first.id, payload(""));
+    say(&mut world, &gateway, "z", Body::Response(response));
+
+    let mark = world.mark();
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(gateway.heard_since(&world, mark), [NOTICE]);
+    assert_eq!(gateway.last(&world, NOTICE).body, first.body);
+}
