@@ -2,6 +2,7 @@
 
 mod balancing;
 mod call;
+mod ending;
 mod holding;
 mod inputs;
 mod parts;
@@ -17,17 +18,18 @@ use hashbrown::HashMap;
 use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Payload, RequestKind, Signal};
 
+use crate::decision::{Evidence, Repeat, Routing, is_transient};
 use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
-use crate::io::{Alarm, Io, PROBE, Timer, backoff, is_transient};
+use crate::io::{Alarm, Io, PROBE, Timer, backoff};
 use crate::submission::Submission;
 use crate::wire::Status;
-use call::{Call, Holder};
-pub(crate) use holding::{HoldNote, is_holdable};
+use call::{Acceptance, Call, ProgressGap};
+pub(crate) use holding::HoldNote;
 pub(crate) use inputs::CallerInputs;
 use release::{Detached, Loss};
-use state::{Input, State};
+use state::{Handle, Input, Stage, State, Streams};
 
 /// The shortest interval at which a hub may ask to be probed.
 const MIN_WATCH: Duration = Duration::from_secs(1);
@@ -63,8 +65,8 @@ pub(crate) enum Note {
 
 /// The calls to one worker.
 #[derive(Debug, Default)]
-struct Route {
-    calls: BTreeSet<CallId>,
+struct WorkerCalls {
+    all: BTreeSet<CallId>,
     /// Those with a request or signals to send.
     ready: BTreeSet<CallId>,
     probe: Alarm,
@@ -77,7 +79,7 @@ struct Route {
 #[derive(Debug, Default)]
 pub(crate) struct Caller {
     calls: BTreeMap<CallId, Box<Call>>,
-    routes: HashMap<AppId, Route>,
+    by_worker: HashMap<AppId, WorkerCalls>,
     due: BTreeSet<AppId>,
     notes: VecDeque<(CallId, Note)>,
     hold_notes: VecDeque<(CallId, HoldNote)>,
@@ -91,10 +93,11 @@ impl Caller {
         &mut self,
         io: &mut Io,
         submission: &Submission,
+        routing: Routing,
     ) -> Result<CallId, Refused> {
         let (id, mut call) = (
             CallId(io.next_id()),
-            Call::new(io, submission.clone(), false),
+            Call::new(io, submission.clone(), routing),
         );
         call.send(io, id)?;
         self.calls.insert(id, Box::new(call));
@@ -109,7 +112,10 @@ impl Caller {
         submission: Submission,
         refusal: Answer,
     ) -> CallId {
-        let (id, call) = (CallId(io.next_id()), Call::new(io, submission, false));
+        let (id, call) = (
+            CallId(io.next_id()),
+            Call::new(io, submission, Routing::Named),
+        );
         self.calls.insert(id, Box::new(call));
         self.finish(io, id, Outcome::local_error(refusal));
         id
@@ -123,8 +129,13 @@ impl Caller {
         place: u64,
         is_idempotent: bool,
     ) -> CallId {
-        let (id, mut call) = (CallId(io.next_id()), Call::new(io, submission, true));
-        call.is_at_most_once = !is_idempotent && !call.has_key();
+        let (id, mut call) = (
+            CallId(io.next_id()),
+            Call::new(io, submission, Routing::Any),
+        );
+        if is_idempotent && !call.has_key() {
+            call.repeat = Repeat::Idempotent;
+        }
         call.status.place = Some(place);
         call.refresh(io, id);
         self.calls.insert(id, Box::new(call));
@@ -213,7 +224,7 @@ impl Caller {
         };
         let from = std::mem::replace(&mut call.state, to);
         if from == State::Backoff {
-            call.backoff_deadline = None;
+            call.deadlines.backoff = None;
         }
         if from.has_request() && !to.has_request() {
             if let Some(request) = call.request.take() {
@@ -221,7 +232,7 @@ impl Caller {
                     io.abandon_job(call.worker(), &request.0);
                 }
                 io.abandon_call(call.worker(), &request);
-                call.progress_gap = Some(true);
+                call.progress_gap = ProgressGap::Unreported;
             }
             call.signals.orphan(io);
         }
@@ -234,23 +245,23 @@ impl Caller {
         }
         call.refresh(io, id);
         if to.has_worker() {
-            self.routes.entry(worker).or_default().calls.insert(id);
+            self.by_worker.entry(worker).or_default().all.insert(id);
             self.schedule(id);
         } else if from.has_worker() {
-            self.leave_route(io, &worker, id);
+            self.leave_worker(io, &worker, id);
         }
     }
 
-    fn leave_route(&mut self, io: &mut Io, worker: &AppId, id: CallId) {
-        let Some(route) = self.routes.get_mut(worker) else {
+    fn leave_worker(&mut self, io: &mut Io, worker: &AppId, id: CallId) {
+        let Some(calls) = self.by_worker.get_mut(worker) else {
             return;
         };
-        route.calls.remove(&id);
-        route.ready.remove(&id);
-        if route.calls.is_empty() {
-            io.set(&mut route.probe, Timer::Probe(worker.clone()), None);
-            io.set(&mut route.watch, Timer::Watch(worker.clone()), None);
-            self.routes.remove(worker);
+        calls.all.remove(&id);
+        calls.ready.remove(&id);
+        if calls.all.is_empty() {
+            io.set(&mut calls.probe, Timer::Probe(worker.clone()), None);
+            io.set(&mut calls.watch, Timer::Watch(worker.clone()), None);
+            self.by_worker.remove(worker);
         }
     }
 
@@ -259,18 +270,18 @@ impl Caller {
         if let Some(call) = self.calls.get(&id)
             && (call.state == State::AwaitingWorker
                 || (call.state.has_request() && call.signals.has_waiting()))
-            && let Some(route) = self.routes.get_mut(call.worker())
+            && let Some(calls) = self.by_worker.get_mut(call.worker())
         {
-            route.ready.insert(id);
+            calls.ready.insert(id);
             self.due.insert(call.worker().clone());
         }
     }
 
     fn send_ready(&mut self, io: &mut Io, worker: &AppId) {
         while let Some(&id) = self
-            .routes
+            .by_worker
             .get(worker)
-            .and_then(|route| route.ready.first())
+            .and_then(|calls| calls.ready.first())
         {
             match self.send(io, id) {
                 Ok(()) => {}
@@ -282,9 +293,9 @@ impl Caller {
                     self.finish(io, id, Outcome::Unanswered(reason))
                 }
             }
-            if let Some(route) = self.routes.get_mut(worker) {
-                route.ready.remove(&id);
-                route.probes = 0;
+            if let Some(calls) = self.by_worker.get_mut(worker) {
+                calls.ready.remove(&id);
+                calls.probes = 0;
             }
         }
     }
@@ -292,7 +303,7 @@ impl Caller {
     fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
         let call = self.calls.get_mut(&id).ok_or(Undelivered::Discarded)?;
         let is_due = call.state == State::AwaitingWorker;
-        if is_due && !call.has_key() && call.is_dispatched && !io.is_online(call.worker()) {
+        if is_due && !call.has_key() && call.is_dispatched() && !io.is_online(call.worker()) {
             // Nothing ties this retry to the worker of the last attempt.
             self.note(id, Note::Unavailable);
             self.apply(io, id, Input::Recall);
@@ -300,12 +311,9 @@ impl Caller {
         } else if is_due && !call.has_key() {
             // Without a key a retry waits in the link's backlog, and ends with the link.
             match call.send(io, id) {
-                Err(Refused::Undelivered(reason @ Undelivered::NoRoute)) if call.is_holdable => {
-                    self.hold(io, id, Settlement::Undelivered(reason));
-                    return Ok(());
-                }
                 Err(Refused::Undelivered(reason)) => {
-                    self.finish(io, id, Outcome::Unanswered(reason))
+                    self.settle_refused(io, id, reason);
+                    return Ok(());
                 }
                 sent => sent?,
             }
@@ -335,25 +343,29 @@ impl Caller {
     }
 
     fn arm_probe(&mut self, io: &mut Io, worker: &AppId) {
-        if let Some(route) = self
-            .routes
+        if let Some(calls) = self
+            .by_worker
             .get_mut(worker)
-            .filter(|route| !route.probe.is_set())
+            .filter(|calls| !calls.probe.is_set())
         {
-            let at = io.after(backoff(&mut route.probes, PROBE));
-            io.set(&mut route.probe, Timer::Probe(worker.clone()), Some(at));
+            let at = io.after(backoff(&mut calls.probes, PROBE));
+            io.set(&mut calls.probe, Timer::Probe(worker.clone()), Some(at));
         }
     }
 
     fn note(&mut self, id: CallId, note: Note) {
-        if self.calls.get(&id).is_some_and(|call| call.is_dispatched) {
+        if self.calls.get(&id).is_some_and(|call| call.is_dispatched()) {
             self.notes.push_back((id, note));
         }
     }
 
     /// Returns `false` if the call has finished, in which case the token does not settle.
     pub(crate) fn signal(&mut self, io: &mut Io, id: CallId, signal: Signal, token: Token) -> bool {
-        let Some(call) = self.calls.get_mut(&id).filter(|call| !call.has_succeeded) else {
+        let Some(call) = self
+            .calls
+            .get_mut(&id)
+            .filter(|call| call.streams != Streams::Succeeded)
+        else {
             return false;
         };
         if call.status.is_read_only {
@@ -361,7 +373,7 @@ impl Caller {
         } else if signal == Signal::Abort {
             call.abort.get_or_insert_default().push(token);
             self.abort(io, id);
-        } else if call.is_reported {
+        } else if call.stage == Stage::Reported {
             return false;
         } else {
             call.signals.push(io, signal, Some(token));
@@ -386,7 +398,7 @@ impl Caller {
             if let Some(worker) = call.left_behind.last() {
                 call.submission.request.to = worker.clone();
             }
-            (call.deadline, call.away_deadline) = (Some(io.after(LATE_ABORT)), None);
+            (call.deadlines.timeout, call.deadlines.away) = (Some(io.after(LATE_ABORT)), None);
             self.apply(io, id, Input::Reopen);
         } else {
             self.apply(io, id, Input::Resubmit);
@@ -394,7 +406,9 @@ impl Caller {
     }
 
     pub(crate) fn has_succeeded(&self, id: CallId) -> bool {
-        self.calls.get(&id).is_some_and(|call| call.has_succeeded)
+        self.calls
+            .get(&id)
+            .is_some_and(|call| call.streams == Streams::Succeeded)
     }
 
     pub(crate) fn is_aborted(&self, id: CallId) -> bool {
@@ -436,7 +450,7 @@ impl Caller {
             return;
         };
         self.detached.remove(id, call);
-        if std::mem::take(&mut call.is_holdable) {
+        if call.stage == Stage::Open(Routing::Held) {
             self.hold_notes.push_back((id, HoldNote::Finished));
         }
         call.signals
@@ -451,16 +465,16 @@ impl Caller {
         );
         if let Outcome::Response { is_joined, .. } = outcome {
             // A resubmission may have joined the job of its own first request.
-            let is_known = |is_joined: &bool| !is_joined || call.mark.is_none();
+            let is_known = |is_joined: &bool| !is_joined || call.form.mode().is_none();
             call.note_created(io, id, is_joined.filter(is_known).map(|joined| !joined));
         }
         let outcome = call.explain(outcome);
         call.emit(io, Effect::Finished { call: id, outcome });
-        (call.is_reported, call.is_dispatched) = (true, false);
+        call.stage = Stage::Reported;
         // A keyed job that was given up may still run, so its handle can still abort it.
         let is_pending = call.abort.is_some() && !call.left_behind.is_empty();
         let may_run = is_pending || (failure.is_some() && call.first.is_some());
-        if !may_run || !call.has_key() || call.is_released {
+        if !may_run || !call.has_key() || call.handle >= Handle::Released {
             self.calls.remove(&id);
         }
     }

@@ -20,14 +20,15 @@ use nacp_link::{
 use nacp_proto::{AppId, Text};
 
 use crate::caller::CallerInputs;
+use crate::decision::is_transient;
 use crate::effect::{Effect, Outcome};
 use crate::ids::{CallId, HoldId};
-use crate::io::{Io, is_transient};
+use crate::io::Io;
 use entry::{Entry, Kind};
 pub use holds::HoldError;
 pub(crate) use holds::Holds;
 pub(crate) use inputs::HolderInputs;
-use queues::Queues;
+use queues::{Queues, RETRY};
 use terms::Limit;
 pub(crate) use terms::Terms;
 
@@ -192,6 +193,13 @@ impl Holder {
             && let Some(token) = self.queues.first(app)
             && let Some(entry) = self.entries.get_mut(&token)
         {
+            if let Some(at) = entry.not_before.filter(|at| *at > io.now) {
+                // The timer is shared with the app's refused requests, which must not wait longer.
+                let delay = (at - io.now).min(RETRY.1);
+                entry.leave(io, &mut self.queues, token);
+                entry.enter(io, &mut self.queues, token, Some(delay));
+                continue;
+            }
             match entry.send(io, caller.as_deref_mut(), token) {
                 Ok(()) => {
                     self.streams.extend(entry.linked().map(|id| (id, token)));

@@ -382,17 +382,6 @@ pub(crate) fn result_of(settlement: &Settlement) -> Option<&Payload> {
         .then_some(&answered.response.payload)
 }
 
-/// Returns whether a message failed because of the route or the peer's absence, so that a later one may arrive.
-pub(crate) const fn is_transient(reason: Undelivered) -> bool {
-    matches!(
-        reason,
-        Undelivered::PeerGone
-            | Undelivered::NoRoute
-            | Undelivered::SessionLost
-            | Undelivered::Evicted
-    )
-}
-
 /// Returns `first` doubled once for each earlier failure, up to `longest`.
 pub(crate) fn backoff(failures: &mut u32, (first, longest): (Duration, Duration)) -> Duration {
     let delay = first.saturating_mul(2_u32.saturating_pow(*failures));

@@ -6,6 +6,7 @@ mod batch;
 mod caller;
 mod clock;
 mod config;
+mod decision;
 mod digest;
 mod directory;
 mod dispatcher;

@@ -41,7 +41,7 @@ pub use items::Items;
 use ledger::Ledger;
 use pair::Pair;
 use segment::Side;
-use transfer::Route;
+use transfer::LinkUse;
 use values::Values;
 
 /// What the streams require of the job machines.
@@ -70,7 +70,7 @@ pub(crate) struct Streams {
     claims: Claims,
     values: Values,
     by_id: HashMap<(AppId, (Side, u64)), StreamOwner>,
-    routes: HashMap<AppId, Box<Route>>,
+    routes: HashMap<AppId, Box<LinkUse>>,
     /// The apps whose links may take more segments.
     due: BTreeSet<AppId>,
     commands: VecDeque<Command>,

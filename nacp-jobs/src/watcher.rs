@@ -2,12 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_link::Undelivered;
-use nacp_proto::{Outcome as Verdict, Payload};
-
+use crate::decision::{Cause, Decision, Ending, Intent, Kind, Repeat, Routing, decide};
 use crate::effect::Outcome;
-use crate::failure::{Failure, FailureClass};
-use crate::io::{after, backoff, is_transient};
+use crate::io::{after, backoff};
 use crate::status::JobState;
 
 /// The first and the longest delay. An attempt that has lasted as long as the latter resets the backoff.
@@ -27,7 +24,7 @@ const OUTAGE: Duration = Duration::from_secs(15);
 pub struct Watcher {
     attempt: Attempt,
     failures: u32,
-    has_had_value: bool,
+    intent: Intent,
     renews_headers: bool,
     /// Whether the last attempt was repeated only for new headers.
     has_renewed: bool,
@@ -60,7 +57,7 @@ impl Watcher {
         Self {
             attempt: Attempt::new(now),
             failures: 0,
-            has_had_value: false,
+            intent: Intent::new(Kind::Watch, Routing::Named, Repeat::Idempotent),
             renews_headers: false,
             has_renewed: false,
             random: seed,
@@ -70,6 +67,11 @@ impl Watcher {
     /// Declares that each attempt gets new headers, which may cure the refusal of one that has waited.
     pub const fn renew_headers(&mut self) {
         self.renews_headers = true;
+    }
+
+    /// Reopens the watch after any error response, except one that its server has marked as permanent.
+    pub const fn keep_trying(&mut self) {
+        self.intent.kind = Kind::PersistentWatch;
     }
 
     /// Returns whether the present attempt has delivered a value, and its server is online and sending.
@@ -88,34 +90,23 @@ impl Watcher {
 
     /// Reports that an item has arrived.
     pub const fn handle_value(&mut self) {
-        (self.attempt.has_value, self.has_had_value) = (true, true);
+        self.attempt.has_value = true;
+        self.intent.repeat = Repeat::Resubmitted;
     }
 
     /// Reports how the attempt has ended. Returns when the next one begins, or `None` if the watch ends with this outcome.
     #[must_use = "the watch goes stale unless it is reopened or ended"]
     pub fn handle_finished(&mut self, now: Instant, outcome: &Outcome) -> Option<Instant> {
         self.handle_state(now, JobState::Ended);
-        let had_renewed = std::mem::take(&mut self.has_renewed);
-        let is_curable = match outcome {
-            Outcome::Response {
-                outcome: Verdict::Ok,
-                ..
-            }
-            | Outcome::NoWorker
-            | Outcome::TimedOutAfterRefusal(_) => false,
-            Outcome::Response {
-                outcome: Verdict::NotOk { why },
-                payload,
-                ..
-            } => {
-                let is_temporary = self.is_temporary(why.as_deref(), payload);
-                self.has_renewed = !is_temporary && self.had_stale_headers(had_renewed);
-                is_temporary || self.has_renewed
-            }
-            Outcome::Unanswered(reason) => is_outage(*reason),
-            Outcome::Unreachable(_) => true,
-        };
-        is_curable.then(|| self.postpone(now))
+        let mut ending = Ending::of_outcome(outcome);
+        // New headers are the last resort, since they excuse only one attempt in a row.
+        self.has_renewed = ending.cause.is_error_response()
+            && decide(self.intent, ending) == Decision::Finish
+            && self.had_stale_headers();
+        if self.has_renewed {
+            ending.cause = Cause::WrongForm;
+        }
+        (decide(self.intent, ending) != Decision::Finish).then(|| self.postpone(now))
     }
 
     /// Gives up an attempt that cannot be made now, such as for lack of headers. Returns when the next one begins.
@@ -135,23 +126,12 @@ impl Watcher {
         self.attempt.began
     }
 
-    fn is_temporary(&self, why: Option<&str>, payload: &Payload) -> bool {
-        // At first a missing method is a mistake. Later it is a server that was rolled back, or has yet to add its handlers.
-        let is_missing =
-            self.has_had_value && FailureClass::of(why, payload) == FailureClass::NotFound;
-        is_missing || why == Some("limit-reached") || Failure::read(payload).is_temporary()
-    }
-
-    fn had_stale_headers(&self, had_renewed: bool) -> bool {
-        let limit = if had_renewed { OUTAGE } else { STALE_HEADERS };
+    fn had_stale_headers(&self) -> bool {
+        let limit = if self.has_renewed {
+            OUTAGE
+        } else {
+            STALE_HEADERS
+        };
         self.renews_headers && self.attempt.waited >= limit && !self.attempt.has_value
     }
-}
-
-const fn is_outage(reason: Undelivered) -> bool {
-    is_transient(reason)
-        || matches!(
-            reason,
-            Undelivered::Unreachable | Undelivered::SendFailed | Undelivered::Poisoned
-        )
 }

@@ -282,6 +282,32 @@ async fn a_shed_watch_reopens_with_backoff_and_its_timeout_names_the_refusal() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_watch_that_keeps_trying_outlasts_refusals_but_not_a_permanent_error() {
+    let (refusal, present) = watch::channel(Some(HandlerError::rejected("expired token")));
+    let check = move |request: Incoming| {
+        let refusal = present.borrow().clone();
+        async move {
+            match refusal {
+                Some(error) => Err(error),
+                None => request.proceed().await,
+            }
+        }
+    };
+    let (_, _server, _, client) = feed_with(|it| it.wrap(check)).await;
+    let mut level = client.level().keep_trying();
+    assert_eq!(level.latest(), None);
+    let error = client.level().recv().await.unwrap_err();
+    assert_eq!(error.to_string(), "refused: expired token");
+    sleep(secs(600)).await;
+    refusal.send_replace(None);
+    assert_eq!(tokio::time::timeout(secs(5), level.recv()).await, Ok(Ok(0)));
+
+    refusal.send_replace(Some(HandlerError::permanent("banned")));
+    let error = client.level().keep_trying().recv().await.unwrap_err();
+    assert_eq!(error.to_string(), "failed: banned");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timeout_before_the_first_value_says_why() {
     let (site, server, _, client) = feed().await;
     let client = client.with_timeout(secs(1));

@@ -1,11 +1,11 @@
 //! What load balancing needs of a call: its refusals, and its return from a worker's queue (specification, 15.5.8 to 15.5.10).
 
 use nacp_link::{Answer, Undelivered};
-use nacp_proto::{Payload, Text};
+use nacp_proto::{Outcome as Verdict, Payload, Response, Text};
 
-use super::Caller;
 use super::call::{Call, Refusals};
 use super::state::State;
+use super::{Caller, Note};
 use crate::effect::Outcome;
 use crate::ids::CallId;
 use crate::io::Io;
@@ -45,7 +45,21 @@ impl Caller {
 }
 
 impl Call {
-    pub(super) fn note_refusal(&mut self, why: Option<&str>, payload: &Payload) {
+    /// Records the response with which a worker returns the call to the dispatcher.
+    pub(super) fn note_refusal(&mut self, note: Note, response: &Response) {
+        if note != Note::Unavailable {
+            self.reach_worker();
+        } else if let Some(stored) = self.acceptance.take().filter(|it| it.is_stored) {
+            self.leave_behind(stored.app);
+        }
+        if let (Note::Declined | Note::Unavailable, Verdict::NotOk { why }) =
+            (note, &response.outcome)
+        {
+            self.add_refusal(why.as_deref(), &response.payload);
+        }
+    }
+
+    fn add_refusal(&mut self, why: Option<&str>, payload: &Payload) {
         let mut workers = self.refusals.take().map_or_else(Vec::new, |it| it.workers);
         if !workers.contains(self.worker()) {
             if workers.len() == MAX_REFUSERS {
@@ -59,7 +73,7 @@ impl Call {
 
     /// A bare timeout would hide why there was no worker, such as a rejected certificate (specification, 18.3.4).
     pub(super) fn outcome_at_deadline(&self, outage: Option<Text>) -> Outcome {
-        match outage.filter(|_| self.is_dispatched && self.first.is_none()) {
+        match outage.filter(|_| self.is_dispatched() && self.first.is_none()) {
             Some(why) => Outcome::Unreachable(why),
             None => Outcome::Unanswered(Undelivered::Timeout),
         }

@@ -7,7 +7,8 @@ use nacp_proto::{AppId, Instance, MessageId, Payload, Signal};
 
 use super::parts::PartCursor;
 use super::signals::Signals;
-use super::state::State;
+use super::state::{Handle, Stage, State, Streams};
+use crate::decision::{Repeat, Routing};
 use crate::effect::Effect;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, Outstanding, Purpose, Timer};
@@ -17,7 +18,7 @@ use crate::wire::{self, Mode, Resubmit, Status, Submit};
 
 /// The worker that has accepted the current submission.
 #[derive(Debug)]
-pub(super) struct Holder {
+pub(super) struct Acceptance {
     pub(super) app: AppId,
     /// Whether the job outlives the instance.
     pub(super) is_stored: bool,
@@ -33,106 +34,134 @@ pub(super) struct Refusals {
     pub(super) workers: Vec<AppId>,
 }
 
+/// The form of the present request, or of the next while there is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// It has no mark so far.
+    Own,
+    /// It is marked as a resubmission.
+    Marked(Mode),
+    /// The worker has not understood the last mark, so this request must do without.
+    Unmarked,
+}
+
+impl Form {
+    pub(super) const fn mode(self) -> Option<Mode> {
+        match self {
+            Self::Marked(mode) => Some(mode),
+            Self::Own | Self::Unmarked => None,
+        }
+    }
+}
+
+/// Whether an unknown number of progress updates has been lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ProgressGap {
+    None,
+    /// The next update says so.
+    Unreported,
+    Reported,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Deadlines {
+    /// The end of the submission's limit.
+    pub(super) timeout: Option<Instant>,
+    /// The end of `max_away`, while the worker is unreachable.
+    pub(super) away: Option<Instant>,
+    pub(super) backoff: Option<Instant>,
+    alarm: Alarm,
+}
+
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) state: State,
+    pub(super) stage: Stage,
+    pub(super) handle: Handle,
+    pub(super) streams: Streams,
     /// Its `to` is the current worker, and its `retries` are those that remain.
     pub(super) submission: Submission,
-    pub(super) is_dispatched: bool,
-    /// Whether the holder follows it.
-    pub(super) is_holdable: bool,
-    /// Whether it is dispatched work that is neither keyed nor idempotent.
-    pub(super) is_at_most_once: bool,
-    /// Whether its streams have begun, so that no other worker can run it.
-    pub(super) is_pinned: bool,
-    /// Whether its output has ended ahead of its response. A signal would then find no job.
-    pub(super) has_succeeded: bool,
-    /// Whether its handle is gone. A call with streams is still followed after that.
-    pub(super) is_dropped: bool,
-    /// Whether the driver has stopped following the call.
-    pub(super) is_released: bool,
-    /// Whether the driver has also withdrawn it.
-    pub(super) is_cancelled: bool,
-    /// Whether the driver has been given an outcome.
-    pub(super) is_reported: bool,
+    pub(super) repeat: Repeat,
+    pub(super) deadlines: Deadlines,
+
+    // The present request.
     pub(super) request: Option<Outstanding>,
-    /// The mode of the last request, if it was an `NApp.resubmit`.
-    pub(super) mark: Option<Mode>,
-    /// Whether the worker did not understand the last mark, so that the next request must do without.
-    pub(super) is_mark_refused: bool,
-    /// `Some` once an unknown number of progress updates has been lost; `true` until the next one says so.
-    pub(super) progress_gap: Option<bool>,
-    /// The first request that may have started the job.
-    pub(super) first: Option<MessageId>,
-    /// Whether a request that was refused as unavailable or unknown may have started all the same, as at an earlier instance.
-    pub(super) is_in_doubt: bool,
-    pub(super) retry: u32,
-    pub(super) holder: Option<Box<Holder>>,
-    /// Whether a worker has reported the job as expired, so that no other may start it.
-    pub(super) has_expired: bool,
+    pub(super) form: Form,
+    pub(super) status: Status,
     /// The worker's `wire` version and instance when it was last online. The node may have dropped the link by the time
     /// its last messages are handled.
     pub(super) wire: u64,
     pub(super) instance: Option<Instance>,
-    pub(super) status: Status,
+
+    // What the earlier requests have left.
+    /// The first request that may have started the job.
+    pub(super) first: Option<MessageId>,
+    pub(super) retry: u32,
+    pub(super) acceptance: Option<Box<Acceptance>>,
+    /// Whether a request that was refused as unavailable or unknown may have started all the same, as at an earlier instance.
+    pub(super) is_in_doubt: bool,
+    /// Whether a worker has reported the job as expired, so that no other may start it.
+    pub(super) has_expired: bool,
+    /// The workers that may still run the job, although the call has left them and no other has taken it over.
+    pub(super) left_behind: Vec<AppId>,
+    pub(super) refusals: Option<Box<Refusals>>,
+
+    // What passes between the application and the job.
+    pub(super) signals: Signals,
+    /// Set for good by an abort, with the tokens that wait for it to take effect.
+    pub(super) abort: Option<Vec<Token>>,
+    pub(super) parts: PartCursor,
+    pub(super) progress_gap: ProgressGap,
     pub(super) is_created: Option<bool>,
     /// The status and acceptance as last reported to the driver.
     shown: (JobState, bool),
-    /// Set for good by an abort, with the tokens that wait for it to take effect.
-    pub(super) abort: Option<Vec<Token>>,
-    /// The workers that may still run the job, although the call has left them and no other has taken it over.
-    /// It is nearly always empty, so it spends no memory on a capacity.
-    pub(super) left_behind: Box<[AppId]>,
-    pub(super) refusals: Option<Box<Refusals>>,
-    pub(super) signals: Signals,
-    pub(super) parts: PartCursor,
-    pub(super) deadline: Option<Instant>,
-    pub(super) away_deadline: Option<Instant>,
-    pub(super) backoff_deadline: Option<Instant>,
-    alarm: Alarm,
 }
 
 impl Call {
-    pub(super) fn new(io: &Io, submission: Submission, is_dispatched: bool) -> Self {
+    pub(super) fn new(io: &Io, submission: Submission, routing: Routing) -> Self {
+        let request = &submission.request;
         Self {
             state: State::Unassigned,
-            deadline: submission
-                .request
-                .limit
-                .and_then(|limit| io.now.checked_add(limit)),
+            stage: Stage::Open(routing),
+            handle: Handle::Kept,
+            streams: Streams::NotBegun,
+            repeat: match request.key {
+                Some(_) => Repeat::Keyed,
+                None => Repeat::Unsafe,
+            },
+            deadlines: Deadlines {
+                timeout: request.limit.and_then(|limit| io.now.checked_add(limit)),
+                ..Deadlines::default()
+            },
             submission,
-            is_dispatched,
-            is_holdable: false,
-            is_at_most_once: false,
-            is_pinned: false,
-            has_succeeded: false,
-            is_dropped: false,
-            is_released: false,
-            is_cancelled: false,
-            is_reported: false,
             request: None,
-            mark: None,
-            is_mark_refused: false,
-            progress_gap: None,
-            first: None,
-            is_in_doubt: false,
-            retry: 0,
-            holder: None,
-            has_expired: false,
+            form: Form::Own,
+            status: Status::default(),
             wire: 0,
             instance: None,
-            status: Status::default(),
-            is_created: None,
-            shown: (JobState::Runs, false),
-            abort: None,
-            left_behind: Box::default(),
+            first: None,
+            retry: 0,
+            acceptance: None,
+            is_in_doubt: false,
+            has_expired: false,
+            left_behind: Vec::new(),
             refusals: None,
             signals: Signals::default(),
+            abort: None,
             parts: PartCursor::default(),
-            away_deadline: None,
-            backoff_deadline: None,
-            alarm: Alarm::default(),
+            progress_gap: ProgressGap::None,
+            is_created: None,
+            shown: (JobState::Runs, false),
         }
+    }
+
+    pub(super) fn is_dispatched(&self) -> bool {
+        self.stage == Stage::Open(Routing::Any)
+    }
+
+    /// Returns whether the link must not replay the request to another instance of the worker.
+    pub(super) fn is_at_most_once(&self) -> bool {
+        self.is_dispatched() && self.repeat == Repeat::Unsafe
     }
 
     pub(super) const fn worker(&self) -> &AppId {
@@ -148,17 +177,14 @@ impl Call {
         if !self.has_key() || self.submission.is_join() {
             return None;
         }
-        let is_held = self.holder.as_ref().is_some_and(|holder| {
-            holder.app == *self.worker()
-                && (holder.is_stored
-                    || holder
-                        .instance
-                        .is_some_and(|then| io.instance(&holder.app) == Some(then)))
+        let is_known = self.acceptance.as_ref().is_some_and(|it| {
+            let is_same_instance = it.instance.is_some() && io.instance(&it.app) == it.instance;
+            it.app == *self.worker() && (it.is_stored || is_same_instance)
         });
         Some(match self.retry {
             _ if self.abort.is_some() => Mode::Abort,
             _ if self.first.is_none() => return None,
-            _ if is_held || self.has_expired => Mode::Join,
+            _ if is_known || self.has_expired => Mode::Join,
             0 => Mode::Reattach,
             _ if self.submission.resumes => Mode::Resume,
             _ => Mode::Retry,
@@ -169,17 +195,20 @@ impl Call {
     pub(super) fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
         let mut request = Request {
             limit: self
-                .deadline
+                .deadlines
+                .timeout
                 .map(|deadline| deadline.saturating_duration_since(io.now)),
             ..self.submission.request.clone()
         };
         let mode = self.mode(io);
-        self.mark = mode.filter(|_| !self.is_mark_refused && io.wire(&request.to) >= wire::MARKED);
+        // A job with options has no other form, since a peer would run it without them.
+        let may_mark = self.submission.options.is_some() || io.wire(&request.to) >= wire::MARKED;
+        if self.form != Form::Unmarked {
+            self.form = mode.filter(|_| may_mark).map_or(Form::Own, Form::Marked);
+        }
         if self.submission.has_streams {
             request.target = OPEN_STREAMS.into();
         } else if let Some(options) = &self.submission.options {
-            // No other form may follow, since a peer would run the job without them.
-            self.mark = mode;
             let submit = Submit {
                 name: std::mem::replace(&mut request.target, wire::SUBMIT.into()),
                 options: (**options).clone(),
@@ -188,7 +217,7 @@ impl Call {
                 retry: self.retry,
             };
             request.payload = Payload::array(&[wire::encode(&submit), request.payload]);
-        } else if let Some(mode) = self.mark {
+        } else if let Some(mode) = self.form.mode() {
             let mark = Resubmit {
                 name: std::mem::replace(&mut request.target, wire::RESUBMIT.into()),
                 mode,
@@ -201,7 +230,7 @@ impl Call {
                 wire::encode(&std::mem::replace(&mut request.target, wire::JOIN.into()));
         }
         let sent = io.send_routed(Purpose::Call(id), |io, token| io.request(&request, token))?;
-        if self.is_at_most_once || self.submission.has_streams {
+        if self.is_at_most_once() || self.submission.has_streams {
             io.node.set_at_most_once(&request.to, &sent.0);
         }
         self.signals.forget_delivered();
@@ -212,7 +241,7 @@ impl Call {
             self.signals.push(io, Signal::Abort, None);
         } else if !self.has_key() {
             // No acceptance will follow.
-            self.left_behind = Box::default();
+            self.left_behind.clear();
         }
         self.emit(
             io,
@@ -253,8 +282,8 @@ impl Call {
         true
     }
 
-    pub(super) const fn is_followed(&self) -> bool {
-        !self.is_released && !self.is_reported
+    pub(super) fn is_followed(&self) -> bool {
+        self.handle < Handle::Released && self.stage != Stage::Reported
     }
 
     pub(super) fn emit(&self, io: &mut Io, effect: Effect) {
@@ -274,29 +303,29 @@ impl Call {
     /// Brings what is derived from the call up to date: its status, its timer and a pending abort.
     pub(super) fn refresh(&mut self, io: &mut Io, id: CallId) {
         if self.state == State::Finished {
-            return io.set(&mut self.alarm, Timer::Call(id), None);
+            return io.set(&mut self.deadlines.alarm, Timer::Call(id), None);
         }
         let is_away = self.state.has_worker() && !io.is_online(self.worker());
         if self.state.has_worker() && !is_away {
             (self.wire, self.instance) = (io.wire(self.worker()), io.instance(self.worker()));
         }
         let limit = self.submission.max_away.filter(|_| is_away);
-        self.away_deadline =
-            limit.map(|limit| self.away_deadline.unwrap_or_else(|| io.after(limit)));
-        let deadline = self.deadline.filter(|_| self.state != State::Held);
-        let next = [deadline, self.away_deadline, self.backoff_deadline]
+        self.deadlines.away =
+            limit.map(|limit| self.deadlines.away.unwrap_or_else(|| io.after(limit)));
+        let deadline = self.deadlines.timeout.filter(|_| self.state != State::Held);
+        let next = [deadline, self.deadlines.away, self.deadlines.backoff]
             .into_iter()
             .flatten()
             .min();
-        io.set(&mut self.alarm, Timer::Call(id), next);
+        io.set(&mut self.deadlines.alarm, Timer::Call(id), next);
 
         let state = if is_away || self.state == State::Held {
             JobState::Away
-        } else if let Some(holder) = &self.holder
+        } else if let Some(acceptance) = &self.acceptance
             && self.wire >= wire::MARKED
             && self.status == Status::default()
         {
-            holder.state
+            acceptance.state
         } else {
             self.status.state()
         };
@@ -327,14 +356,18 @@ impl Call {
 
     pub(super) fn leave_behind(&mut self, worker: AppId) {
         if !self.left_behind.contains(&worker) {
-            self.left_behind = self.left_behind.iter().cloned().chain([worker]).collect();
+            self.left_behind.push(worker);
         }
     }
 
     /// Notes that the current worker has answered for the job, and so is not left behind.
     pub(super) fn reach_worker(&mut self) {
-        let others = self.left_behind.iter().filter(|it| *it != self.worker());
-        self.left_behind = others.cloned().collect();
+        let worker = &self.submission.request.to;
+        self.left_behind.retain(|it| it != worker);
+    }
+
+    pub(super) fn begin_retry(&mut self) {
+        (self.retry, self.acceptance) = (self.retry.saturating_add(1), None);
     }
 
     /// A success is reported as pending while a run that was left behind does not know of the abort.

@@ -15,7 +15,7 @@ pub(crate) trait CallerInputs: Debug + Send + Sync {
     fn delays_shutdown(&self, io: &Io) -> bool;
 
     /// Reports a call's first segment, after which no other worker can run it.
-    fn handle_streams_begun(&mut self, io: &mut Io, id: CallId);
+    fn handle_streams_begun(&mut self, id: CallId);
 
     /// Reports that a call's handler has succeeded, so that only its response is outstanding.
     fn handle_output_complete(&mut self, id: CallId);
@@ -54,10 +54,13 @@ pub(crate) trait CallerInputs: Debug + Send + Sync {
 
     fn handle_terminated(&mut self, io: &mut Io);
 
-    fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool);
-
-    /// In place of [`handle_settled`](Self::handle_settled), if the request has provably not started.
-    fn handle_unstarted(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool);
+    fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        settlement: Settlement,
+        evidence: Evidence,
+    );
 
     fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)>;
 
@@ -83,21 +86,15 @@ impl CallerInputs for Caller {
         self.has_unconfirmed(io)
     }
 
-    fn handle_streams_begun(&mut self, io: &mut Io, id: CallId) {
-        let Some(call) = self.calls.get_mut(&id) else {
-            return;
-        };
-        call.is_pinned = true;
-        // Behind a gateway, the abort may have overtaken its request.
-        if call.abort.is_some() && call.state.has_request() && io.node.here(call.worker()).is_none()
-        {
-            self.abort(io, id);
+    fn handle_streams_begun(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.streams = call.streams.max(Streams::Begun);
         }
     }
 
     fn handle_output_complete(&mut self, id: CallId) {
         if let Some(call) = self.calls.get_mut(&id) {
-            call.has_succeeded = true;
+            call.streams = Streams::Succeeded;
         }
     }
 
@@ -117,10 +114,10 @@ impl CallerInputs for Caller {
     }
 
     fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId) {
-        let Some(route) = self.routes.get_mut(worker) else {
+        let Some(calls) = self.by_worker.get_mut(worker) else {
             return;
         };
-        io.set(&mut route.probe, Timer::Probe(worker.clone()), None);
+        io.set(&mut calls.probe, Timer::Probe(worker.clone()), None);
         self.due.insert(worker.clone());
         if io.node.link_state(worker).is_none() {
             // A link to an app behind a gateway opens with the first message. If this fails, the timer repeats.
@@ -129,9 +126,9 @@ impl CallerInputs for Caller {
     }
 
     fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId) {
-        if let Some(route) = self.routes.get_mut(hub) {
-            let next = io.after(route.watch_interval);
-            io.set(&mut route.watch, Timer::Watch(hub.clone()), Some(next));
+        if let Some(calls) = self.by_worker.get_mut(hub) {
+            let next = io.after(calls.watch_interval);
+            io.set(&mut calls.watch, Timer::Watch(hub.clone()), Some(next));
             if io.is_online(hub) && !io.node.is_receiving(io.now, hub) {
                 io.probe(hub);
             }
@@ -142,7 +139,7 @@ impl CallerInputs for Caller {
         let Some(call) = self.calls.get(&id) else {
             return;
         };
-        let deadlines = [call.deadline, call.away_deadline];
+        let deadlines = [call.deadlines.timeout, call.deadlines.away];
         match deadlines.map(|deadline| deadline.is_some_and(|at| at <= io.now)) {
             [true, _] => self.finish(io, id, call.outcome_at_deadline(outage)),
             [_, true] => self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone)),
@@ -151,17 +148,17 @@ impl CallerInputs for Caller {
     }
 
     fn handle_room(&mut self, app: &AppId) {
-        if self.routes.contains_key(app) {
+        if self.by_worker.contains_key(app) {
             self.due.insert(app.clone());
         }
     }
 
     fn handle_link(&mut self, io: &mut Io, app: &AppId) {
         for id in self
-            .routes
+            .by_worker
             .get(app)
             .into_iter()
-            .flat_map(|route| &route.calls)
+            .flat_map(|calls| &calls.all)
         {
             if let Some(call) = self.calls.get_mut(id) {
                 call.refresh(io, *id);
@@ -172,12 +169,16 @@ impl CallerInputs for Caller {
 
     fn handle_replaced(&mut self, io: &mut Io, app: &AppId) {
         for id in self
-            .routes
+            .by_worker
             .get(app)
-            .map(|route| route.calls.clone())
+            .map(|calls| calls.all.clone())
             .unwrap_or_default()
         {
-            if self.calls.get(&id).is_some_and(|call| !call.is_dispatched) {
+            if self
+                .calls
+                .get(&id)
+                .is_some_and(|call| !call.is_dispatched())
+            {
                 self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone));
             }
         }
@@ -185,7 +186,10 @@ impl CallerInputs for Caller {
 
     fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>) {
         if let Some(call) = self.calls.get_mut(&id) {
-            let follows_gap = call.progress_gap.as_mut().is_some_and(std::mem::take);
+            let follows_gap = call.progress_gap == ProgressGap::Unreported;
+            if follows_gap {
+                call.progress_gap = ProgressGap::Reported;
+            }
             let missed = missed.filter(|_| !follows_gap);
             call.emit(
                 io,
@@ -228,16 +232,16 @@ impl CallerInputs for Caller {
         });
         call.note_created(io, id, call.status.is_created);
         if let Some(interval) = call.status.probe_ms
-            && let Some(route) = self.routes.get_mut(call.worker())
-            && !route.watch.is_set()
+            && let Some(calls) = self.by_worker.get_mut(call.worker())
+            && !calls.watch.is_set()
             && call.worker() != io.node.app_id()
         {
-            route.watch_interval = Duration::from_millis(interval.get().into()).max(MIN_WATCH);
+            calls.watch_interval = Duration::from_millis(interval.get().into()).max(MIN_WATCH);
             let (timer, at) = (
                 Timer::Watch(call.worker().clone()),
-                io.after(route.watch_interval),
+                io.after(calls.watch_interval),
             );
-            io.set(&mut route.watch, timer, Some(at));
+            io.set(&mut calls.watch, timer, Some(at));
         }
         if let Some(next) = call.status.next_part {
             call.parts.seek(next);
@@ -258,9 +262,9 @@ impl CallerInputs for Caller {
         }
 
         if call.abort.is_none() {
-            call.left_behind = Box::default();
+            call.left_behind.clear();
         }
-        call.holder = Some(Box::new(Holder {
+        call.acceptance = Some(Box::new(Acceptance {
             app: call.worker().clone(),
             is_stored: call.status.is_stored,
             instance: call.instance,
@@ -268,10 +272,6 @@ impl CallerInputs for Caller {
         }));
         if call.state == State::Accepted {
             return call.refresh(io, id);
-        }
-        // Behind a gateway, the abort may have overtaken its request.
-        if call.abort.is_some() && !call.status.is_aborted {
-            call.signals.push(io, Signal::Abort, None);
         }
         self.note(id, Note::Accepted);
         self.apply(io, id, Input::Accept);
@@ -283,7 +283,7 @@ impl CallerInputs for Caller {
         if let Some(call) = self
             .calls
             .get_mut(&id)
-            .filter(|it| it.abort.is_none() && !it.has_succeeded)
+            .filter(|it| it.abort.is_none() && it.streams != Streams::Succeeded)
         {
             call.abort.get_or_insert_default();
             self.abort(io, id);
@@ -297,21 +297,14 @@ impl CallerInputs for Caller {
         self.calls.clear();
     }
 
-    fn handle_settled(&mut self, io: &mut Io, id: CallId, settlement: Settlement, was_sent: bool) {
-        if let Some(call) = self.calls.get_mut(&id) {
-            call.note_doubt(&settlement);
-        }
-        self.settle(io, id, settlement, was_sent);
-    }
-
-    fn handle_unstarted(
+    fn handle_settled(
         &mut self,
         io: &mut Io,
         id: CallId,
         settlement: Settlement,
-        was_sent: bool,
+        evidence: Evidence,
     ) {
-        self.settle_unstarted(io, id, settlement, was_sent);
+        self.settle(io, id, settlement, evidence);
     }
 
     fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)> {

@@ -5,7 +5,7 @@ use nacp_link::Undelivered;
 use nacp_proto::{AppId, Outcome as Verdict, Payload, Text};
 
 use super::call::Call;
-use super::state::State;
+use super::state::{Handle, Stage, State, Streams};
 use super::{Caller, LATE_ABORT};
 use crate::effect::Outcome;
 use crate::failure::{Failure, FailureClass};
@@ -41,7 +41,7 @@ impl Detached {
     }
 
     pub(super) fn remove(&mut self, id: CallId, call: &Call) {
-        if call.is_released {
+        if call.handle >= Handle::Released {
             let entry = self.0.entry(Self::job_of(call));
             entry.and_replace_entry_with(|_, kept| (kept != id).then_some(kept));
         }
@@ -49,7 +49,7 @@ impl Detached {
 
     fn job_of(call: &Call) -> (Option<AppId>, Text, Option<Text>) {
         let request = &call.submission.request;
-        let worker = (!call.is_dispatched).then(|| request.to.clone());
+        let worker = (!call.is_dispatched()).then(|| request.to.clone());
         (worker, request.target.clone(), request.key.clone())
     }
 }
@@ -60,20 +60,16 @@ impl Caller {
         let Some(call) = self.calls.get_mut(&id) else {
             return false;
         };
-        call.is_dropped = true;
+        call.handle = call.handle.max(Handle::Dropped);
         let is_unwanted = call.is_unwanted();
-        if call.abort.is_none() {
-            self.abort_if_unwanted(io, id);
-        }
+        self.abort_if_unwanted(io, id);
         is_unwanted
     }
 
     /// Aborts a dropped call if its submission or its worker asks for that (specification, 8.5.3).
-    ///
-    /// A status repeats the abort: behind a gateway, the request may have arrived after it, or at a new instance.
     pub(super) fn abort_if_unwanted(&mut self, io: &mut Io, id: CallId) {
         if let Some(call) = self.calls.get_mut(&id).filter(|call| call.is_unwanted())
-            && !call.has_abort_in_order(io)
+            && call.abort.is_none()
         {
             call.abort.get_or_insert_default();
             self.abort(io, id);
@@ -88,13 +84,13 @@ impl Caller {
         let Some(call) = self.calls.get_mut(&id) else {
             return;
         };
-        call.is_released = true;
+        call.handle = call.handle.max(Handle::Released);
         if call.state == State::Finished {
             self.calls.remove(&id);
-        } else if call.is_dispatched || call.state == State::Held {
+        } else if call.is_dispatched() || call.state == State::Held {
             // It stays with the dispatcher or the holder.
         } else if call.abort.is_some() {
-            call.deadline = Some(io.after(LATE_ABORT));
+            call.deadlines.timeout = Some(io.after(LATE_ABORT));
             call.refresh(io, id);
         } else if !call.state.has_request() {
             self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
@@ -104,15 +100,19 @@ impl Caller {
 
     /// Ends a released call that its job does not need, or frees what the call does not need.
     pub(super) fn end_if_redundant(&mut self, io: &mut Io, id: CallId) {
-        let Some(call) = self.calls.get_mut(&id).filter(|call| call.is_released) else {
+        let Some(call) = self
+            .calls
+            .get_mut(&id)
+            .filter(|call| call.handle >= Handle::Released)
+        else {
             return;
         };
         call.shed_argument();
         let is_duplicate =
             call.state == State::Accepted && call.has_key() && !self.detached.insert(id, call);
-        let may_retry = call.is_dispatched && call.submission.retries > 0;
+        let may_retry = call.is_dispatched() && call.submission.retries > 0;
         if call.only_follows() && (call.submission.is_join() || is_duplicate) && !may_retry {
-            call.is_cancelled = true;
+            call.handle = Handle::Cancelled;
             self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
         }
     }
@@ -121,7 +121,7 @@ impl Caller {
     pub(crate) fn cancel(&mut self, io: &mut Io, id: CallId) {
         self.handle_outcome_read(id);
         if let Some(call) = self.calls.get_mut(&id) {
-            call.is_cancelled = true;
+            call.handle = Handle::Cancelled;
         }
         self.release(io, id);
         self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
@@ -137,7 +137,7 @@ impl Caller {
             return;
         };
         match call.loss(outcome) {
-            Some(loss) if call.is_released => loss.log(),
+            Some(loss) if call.handle >= Handle::Released => loss.log(),
             // Whoever terminates an app while holding a handle expects it to fail.
             Some(loss) if *outcome != Outcome::Unanswered(Undelivered::Terminated) => {
                 self.unread.insert(id, loss);
@@ -152,7 +152,7 @@ impl Caller {
         self.calls.values().rev().any(|call| {
             let is_foreign = || io.is_online(call.worker()) && io.wire(call.worker()) == 0;
             call.state == State::Sent
-                && call.is_released
+                && call.handle >= Handle::Released
                 && call.has_key()
                 && call.is_to_run()
                 && !is_foreign()
@@ -164,19 +164,15 @@ impl Call {
     fn is_unwanted(&self) -> bool {
         let is_asked = self.status.is_cancellable && self.state.has_request();
         let is_chosen = self.submission.aborts_on_drop && self.state != State::Finished;
-        self.is_dropped && (is_asked || is_chosen) && !self.has_key() && !self.has_succeeded
-    }
-
-    /// Returns whether an abort is on its way over a direct connection, where it cannot overtake its request.
-    fn has_abort_in_order(&self, io: &Io) -> bool {
-        self.abort.is_some()
-            && !self.signals.is_abort_delivered()
-            && io.node.here(self.worker()).is_some()
+        self.handle != Handle::Kept
+            && (is_asked || is_chosen)
+            && !self.has_key()
+            && self.streams != Streams::Succeeded
     }
 
     /// Frees the argument of a released call that is never sent again. It may stay queued at a hub for days.
     fn shed_argument(&mut self) {
-        if !self.is_dispatched
+        if !self.is_dispatched()
             && self.state.has_request()
             && self.abort.is_none()
             && !self.may_move()
@@ -192,12 +188,15 @@ impl Call {
 
     /// Returns whether the user expects this call to get a job run.
     fn is_to_run(&self) -> bool {
-        self.abort.is_none() && !self.is_cancelled && !self.submission.is_join()
+        self.abort.is_none() && self.handle != Handle::Cancelled && !self.submission.is_join()
     }
 
     fn loss(&self, outcome: &Outcome) -> Option<Loss> {
         // The worker has logged the failure before a retry, which a released call does not make.
-        if !self.is_to_run() || self.is_reported || (self.retry > 0 && !self.is_dispatched) {
+        if !self.is_to_run()
+            || self.stage == Stage::Reported
+            || (self.retry > 0 && !self.is_dispatched())
+        {
             return None;
         }
         let reason = match outcome {
@@ -217,7 +216,7 @@ impl Call {
         Some(Loss {
             name: self.submission.request.target.clone(),
             key: self.submission.request.key.clone(),
-            worker: (!self.is_dispatched).then(|| self.worker().clone()),
+            worker: (!self.is_dispatched()).then(|| self.worker().clone()),
             reason,
         })
     }
@@ -225,9 +224,9 @@ impl Call {
     /// Returns whether the job continues although its request has ended.
     fn survives(&self, reason: Undelivered) -> bool {
         let is_own_doing = matches!(reason, Undelivered::Terminated | Undelivered::Timeout);
-        self.holder
+        self.acceptance
             .as_ref()
-            .is_some_and(|holder| holder.is_stored || is_own_doing)
+            .is_some_and(|it| it.is_stored || is_own_doing)
     }
 }
 

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use nacp_link::{Refused, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Signal};
 
+use crate::decision::is_transient;
 use crate::ids::CallId;
-use crate::io::{Io, Outstanding, Purpose, is_transient};
+use crate::io::{Io, Outstanding, Purpose};
 
 /// The acknowledged signals that are kept for a request that may yet move. With more, it does not.
 const MAX_DELIVERED: usize = 64;

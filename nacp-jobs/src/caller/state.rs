@@ -1,4 +1,8 @@
 //! The states of a job at its caller, and the transitions between them. `state.table` lists them all.
+//!
+//! [`State`] follows the job's requests. The other three change independently of it, and only ever advance.
+
+use crate::decision::Routing;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -27,6 +31,36 @@ pub(super) enum Input {
     Finish,
     /// A job that was given up is to be aborted.
     Reopen,
+}
+
+/// Whether the application has been given an outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Open(Routing),
+    /// The call remains only so that its keyed job can be aborted. Neither the holder nor the dispatcher follows it.
+    Reported,
+}
+
+/// What the application has done with its handle of the job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Handle {
+    Kept,
+    /// The driver still follows the call, as it does one with streams.
+    Dropped,
+    /// The driver has stopped following the call, and the job may run on.
+    Released,
+    /// The job is no longer expected to run.
+    Cancelled,
+}
+
+/// How far a job's streams have come. A job without streams stays at the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Streams {
+    NotBegun,
+    /// No other worker can run the job.
+    Begun,
+    /// The output has ended ahead of the response, so a signal would find no job.
+    Succeeded,
 }
 
 impl State {

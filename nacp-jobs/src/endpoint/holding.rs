@@ -7,6 +7,7 @@ use nacp_link::{Refused, Request, StreamId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
 
 use super::Endpoint;
+use crate::decision::Routing;
 use crate::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
 use crate::ids::{CallId, HoldId};
 use crate::io::Io;
@@ -199,7 +200,7 @@ impl Endpoint {
         let (io, caller) = (&mut self.io, self.caller.get());
         match following(&mut self.holder, io, &submission.request.to) {
             Some(holder) => holder.commands().submit(io, caller, submission, since),
-            None => caller.submit(io, submission),
+            None => caller.submit(io, submission, Routing::Named),
         }
     }
 }

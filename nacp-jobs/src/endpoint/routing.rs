@@ -6,6 +6,7 @@ use nacp_link::{Answer, Cause, Event, LinkChange, Requested, Settlement, Tell, T
 use nacp_proto::{AppId, Payload, RequestKind};
 
 use super::Endpoint;
+use crate::decision::Evidence;
 use crate::directory;
 use crate::effect::Effect;
 use crate::ids::CallId;
@@ -338,11 +339,15 @@ impl Endpoint {
             Some(Purpose::Hub(purpose)) => {
                 self.with_hub(|hub, io| hub.handle_settled(io, purpose, settlement, was_sent))
             }
-            Some(Purpose::Call(call)) if self.unstarted == Some(token) => {
-                self.with_caller(|it, io| it.handle_unstarted(io, call, settlement, was_sent))
-            }
             Some(Purpose::Call(call)) => {
-                self.with_caller(|it, io| it.handle_settled(io, call, settlement, was_sent))
+                let evidence = if !was_sent {
+                    Evidence::Unsent
+                } else if self.unstarted == Some(token) {
+                    Evidence::Unstarted
+                } else {
+                    Evidence::None
+                };
+                self.with_caller(|it, io| it.handle_settled(io, call, settlement, evidence))
             }
             Some(Purpose::Signal(call, sequence, token)) => {
                 self.with_caller(|it, io| {

@@ -339,7 +339,7 @@ impl Endpoint {
                     self.with_caller(|it, io| it.abort_unawaited(io, call))
                 }
                 Command::Abort(StreamOwner::Run(run)) => self.worker.abort_run(io, run),
-                Command::Pin(call) => self.with_caller(|it, io| it.handle_streams_begun(io, call)),
+                Command::Pin(call) => self.with_caller(|it, _| it.handle_streams_begun(call)),
                 Command::Succeed(call) => self.with_caller(|it, _| it.handle_output_complete(call)),
                 Command::Fail(call, answer) => self.with_caller(|it, io| it.fail(io, call, answer)),
                 Command::Release(call) => self.with_caller(|it, _| it.handle_streams_ended(call)),

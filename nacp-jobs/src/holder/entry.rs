@@ -1,6 +1,6 @@
 //! One request that the holder follows, from its send to its end.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nacp_link::{Refused, Request, Settlement, StreamId, Token};
 use nacp_proto::{AppId, MessageId, Text};
@@ -23,6 +23,8 @@ pub(super) struct Entry {
     pub(super) refusal: Option<Box<Settlement>>,
     /// Whether this app has disconnected from the other, so that it is not held again.
     pub(super) is_final: bool,
+    /// The end of its backoff, which not even a new link shortens.
+    pub(super) not_before: Option<Instant>,
     expiry: Alarm,
 }
 
@@ -50,6 +52,8 @@ pub(super) struct Subscription {
     pub(super) linked: Option<StreamId>,
     /// Whether an unknown number of events has been lost since the last one.
     pub(super) has_gap: bool,
+    /// The renewals in a row that have called for a backoff.
+    pub(super) failures: u32,
 }
 
 impl Entry {
@@ -66,6 +70,7 @@ impl Entry {
             terms,
             refusal: None,
             is_final: false,
+            not_before: None,
             expiry: Alarm::default(),
         }
     }

@@ -1,9 +1,21 @@
 //! What comes back from a link: unstarted requests, and subscriptions that have ended with it (specification, 18.2 and 18.4).
 
-use super::queues::RETRY;
+use std::time::Duration;
+
 use super::*;
-use crate::caller::{HoldNote, is_holdable};
-use crate::io::result_of;
+use crate::caller::HoldNote;
+use crate::decision::{self, Decision, Delay, Ending, Evidence, Intent, Repeat, Routing, decide};
+use crate::io::{backoff, result_of};
+
+/// The first and the longest delay before a subscribe is repeated that may have crashed its app.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
+const CALL: Intent = Intent::new(decision::Kind::Call, Routing::Held, Repeat::Unsafe);
+const SUBSCRIPTION: Intent = Intent::new(
+    decision::Kind::Subscription,
+    Routing::Held,
+    Repeat::Idempotent,
+);
 
 impl Holder {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others end no request")]
@@ -18,8 +30,11 @@ impl Holder {
                 self.handle_subscribed(io, *token, settlement)
             }
             Event::Settled { token, settlement } => {
-                if unstarted == Some(*token) && is_holdable(settlement) {
-                    return self.take_back(io, *token, settlement.clone());
+                if unstarted == Some(*token)
+                    && let Decision::Hold(delay) =
+                        decide(CALL, Ending::of(settlement, Evidence::Unstarted))
+                {
+                    return self.take_back(io, *token, settlement.clone(), delay);
                 }
                 if let Some(entry) = self.entries.remove(token)
                     && let Some(oldest) = self.queues.first_delayed(&entry.to)
@@ -49,9 +64,9 @@ impl Holder {
                     return false;
                 };
                 if let StreamEnd::Undelivered(reason) = *reason
-                    && is_transient(reason)
+                    && let Decision::Hold(delay) = decide(SUBSCRIPTION, Ending::of_loss(reason))
                 {
-                    return self.take_back(io, token, Settlement::Undelivered(reason));
+                    return self.take_back(io, token, Settlement::Undelivered(reason), delay);
                 }
                 self.remove(io, token);
                 *stream = stream_of(token);
@@ -71,15 +86,16 @@ impl Holder {
         else {
             return false;
         };
-        let (failure, settlement) = (settlement.undelivered(), settlement.clone());
+        let settlement = settlement.clone();
         if result_of(&settlement).is_some() {
-            terms.limit = Limit::Unlimited;
+            (terms.limit, subscription.failures) = (Limit::Unlimited, 0);
             if let Some(token) = subscription.waiter.take() {
                 io.emit(Effect::Node(Event::Settled { token, settlement }));
             }
-        } else if failure.is_some_and(|it| is_transient(it) || it == Undelivered::Timeout) {
-            // Repeating a subscribe does no harm.
-            self.take_back(io, token, settlement);
+        } else if let Decision::Hold(delay) =
+            decide(SUBSCRIPTION, Ending::of(&settlement, Evidence::None))
+        {
+            self.take_back(io, token, settlement, delay);
         } else {
             self.fail(io, token, settlement);
         }
@@ -90,6 +106,7 @@ impl Holder {
         let token = Io::internal(call.0);
         let HoldNote::Returned {
             settlement,
+            delay,
             was_queued,
             retry,
         } = note
@@ -103,11 +120,17 @@ impl Holder {
         {
             entry.terms.since = io.now;
         }
-        self.take_back(io, token, *settlement);
+        self.take_back(io, token, *settlement, delay);
     }
 
     /// Holds a request again, even beyond the caps, or fails it if its app is no longer expected. Returns `false` if it is unknown.
-    fn take_back(&mut self, io: &mut Io, token: Token, settlement: Settlement) -> bool {
+    fn take_back(
+        &mut self,
+        io: &mut Io,
+        token: Token,
+        settlement: Settlement,
+        delay: Delay,
+    ) -> bool {
         let Some(entry) = self.entries.get_mut(&token) else {
             return false;
         };
@@ -118,12 +141,13 @@ impl Holder {
         if let Some(linked) = entry.unlink() {
             self.streams.remove(&linked);
         }
-        let is_refused = settlement.undelivered().is_none();
-        // Resending an evicted subscribe at once would evict another message.
-        let is_delayed = is_refused || settlement.undelivered() == Some(Undelivered::Evicted);
+        if let (Delay::Backoff, Kind::Subscription(it)) = (delay, &mut entry.kind) {
+            entry.not_before = Some(io.after(backoff(&mut it.failures, BACKOFF)));
+        }
+        entry.refusal = (delay == Delay::Refusal).then(|| Box::new(settlement));
         let age = io.now.saturating_duration_since(entry.terms.since);
-        let delay = (is_delayed && io.is_online(&entry.to)).then(|| age.clamp(RETRY.0, RETRY.1));
-        entry.refusal = is_refused.then(|| Box::new(settlement));
+        let is_delayed = delay != Delay::None && io.is_online(&entry.to);
+        let delay = is_delayed.then(|| age.clamp(RETRY.0, RETRY.1));
         entry.enter(io, &mut self.queues, token, delay);
         if entry.terms.has_expired(io) {
             self.handle_expired(io, token);

@@ -3,6 +3,7 @@
 use super::entry::Subscription;
 use super::*;
 use crate::caller::Caller;
+use crate::decision::Routing;
 use crate::submission::Submission;
 
 impl Holder {
@@ -38,9 +39,10 @@ impl Holder {
     ) -> Result<CallId, Refused> {
         let request = &submission.request;
         let (to, terms) = (&request.to, Terms::of(io, request, since));
-        let sent = self.send(io, to, terms, |io| caller.submit(io, submission))?;
+        let sent = self.send(io, to, terms, |io| {
+            caller.submit(io, submission, Routing::Held)
+        })?;
         let call = sent.unwrap_or_else(|| caller.create_held(io, submission.clone()));
-        caller.set_holdable(call);
         let entry = Entry::new(io, to, Kind::Job { call, retry: 0 }, terms);
         self.insert(io, Io::internal(call.0), entry, sent.is_none());
         Ok(call)
@@ -68,6 +70,7 @@ impl Holder {
             waiter: Some(waiter),
             linked,
             has_gap: false,
+            failures: 0,
         };
         let ids = linked.into_iter().chain([stream_of(token)]);
         self.streams.extend(ids.map(|id| (id, token)));

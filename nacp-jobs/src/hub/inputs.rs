@@ -10,7 +10,7 @@ use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 use super::Hub;
 use super::config::{HubConfig, HubConfigError};
 use super::ledger::DEADLINE_BATCH;
-use super::requests::{Call, Command};
+use super::requests::{AbilityCall, Command};
 use super::storage::format;
 use crate::directory::Directory;
 use crate::history::QueueInfo;
@@ -183,7 +183,7 @@ impl HubInputs for Hub {
         argument: (&Payload, Option<&Headers>),
         operator: Operator,
     ) {
-        let call = Call {
+        let call = AbilityCall {
             app,
             ability,
             argument,

@@ -18,7 +18,7 @@ use nacp_proto::AppId;
 use super::Hub;
 use crate::ids::JobId;
 use crate::io::Io;
-pub(super) use abilities::Call;
+pub(super) use abilities::AbilityCall;
 pub(super) use control::Command;
 
 impl Hub {

@@ -31,7 +31,7 @@ const LIGHT: u64 = 3 * COMPACT as u64;
 
 /// The streams' use of one link.
 #[derive(Debug, Default)]
-pub(super) struct Route {
+pub(super) struct LinkUse {
     /// The entries that have a segment to send.
     turns: VecDeque<StreamOwner>,
     flight: Flight,
@@ -45,7 +45,7 @@ pub(super) struct Route {
     charge: Option<Charge>,
 }
 
-impl Route {
+impl LinkUse {
     pub(super) fn push(&mut self, owner: StreamOwner) {
         if self.turns.capacity() == 0 {
             self.turns.reserve_exact(1);

@@ -23,7 +23,7 @@ const IDS: &[&str] = &[
 
 /// What each machine has while it works, and must have removed afterwards.
 const ENTRIES: &[(&str, &[&str])] = &[
-    ("caller", &["CallId(", "Route {"]),
+    ("caller", &["CallId(", "WorkerCalls {"]),
     // A group stays while it has workers, which continue to take turns.
     ("dispatcher", &["CallId(", "workers: {}"]),
     (

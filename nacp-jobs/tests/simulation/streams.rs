@@ -1,9 +1,9 @@
 //! Simulation of jobs with streams (specification, section 17).
 //!
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
-//! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`], [`windows`], [`early_ends`]
-//! and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some of them hostile.
-//! [`restarts`] and [`watches`] each run a [`fleet`] of other programs on the same network.
+//! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`], [`windows`], [`early_ends`],
+//! [`renewals`] and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some
+//! of them hostile. [`restarts`] and [`watches`] each run a [`fleet`] of other programs on the same network.
 
 mod aborts;
 mod coverage;
@@ -19,6 +19,7 @@ mod network;
 mod openings;
 mod oracle;
 mod record;
+mod renewals;
 mod restarts;
 mod scenario;
 mod silence;

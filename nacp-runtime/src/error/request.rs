@@ -217,6 +217,10 @@ impl Rejection {
         }
     }
 
+    pub(crate) fn is_unavailable(&self) -> bool {
+        self.failure().is_some_and(|it| it.is_unavailable)
+    }
+
     fn is_of_kind(&self, kind: &str) -> bool {
         self.failure()
             .is_some_and(|it| it.kind.as_deref() == Some(kind))

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use nacp_jobs::{CallId, Effect, Endpoint, Placement, Streaming, Submission};
 use nacp_link::{
-    Config, Event, Node, OPEN_STREAMS, Origin, PeerId, Request, Requested, Source, Token, Transmit,
+    Config, Event, LinkState, Node, OPEN_STREAMS, Origin, PeerId, Request, Requested, Source,
+    Token, Transmit,
 };
 use nacp_proto::{Accepted, AppId, Headers, Inbound, Message, Payload, RequestKind};
 
@@ -64,13 +65,8 @@ impl StreamPeer {
         prepare: impl FnOnce(&mut Endpoint, Instant),
     ) -> Self {
         let now = Instant::now();
-        let [inner, mut node] = ["endpoint", "peer"].map(|name| {
-            let config = Config::new(AppId::new(name).unwrap())
-                .heartbeat_interval(None)
-                .max_message_bytes(MAX_ITEM.into())
-                .memory_max(memory_max);
-            Node::new(config, now, 0.0, [name.as_bytes()[0]; 32]).unwrap()
-        });
+        let [inner, mut node] =
+            ["endpoint", "peer"].map(|name| new_node(name, memory_max, now, name.as_bytes()[0]));
         let mut config = nacp_jobs::Config::default();
         config.stream_window = window;
         let mut endpoint = Endpoint::new(inner, config, now, Duration::ZERO);
@@ -125,13 +121,30 @@ impl StreamPeer {
 
     /// Replaces the connection. What has not been exchanged is lost with it.
     pub fn reconnect(&mut self) {
+        self.disconnect();
+        self.sockets = connect(self.endpoint.node_mut(), &mut self.node, self.now);
+        self.exchange();
+    }
+
+    /// Replaces the node by a new instance. That receives the endpoint's replay, and has yet to acknowledge it.
+    pub fn restart_node(&mut self) {
+        self.disconnect();
+        let seed = self.token().0 as u8;
+        self.node = new_node("peer", self.node.memory_max(), self.now, seed);
+        self.sockets = connect(self.endpoint.node_mut(), &mut self.node, self.now);
+        while self.endpoint.node().link_state(self.node.app_id()) != Some(LinkState::Online) {
+            self.deliver(0);
+            self.deliver(1);
+        }
+        self.deliver(0);
+    }
+
+    fn disconnect(&mut self) {
         let nodes = [self.endpoint.node_mut(), &mut self.node];
         for (node, (peer, _)) in nodes.into_iter().zip(self.sockets) {
             while node.poll_transmit().is_some() {}
             node.handle_disconnected(self.now, peer, None);
         }
-        self.sockets = connect(self.endpoint.node_mut(), &mut self.node, self.now);
-        self.exchange();
     }
 
     pub fn wait(&mut self, time: Duration) {
@@ -188,6 +201,14 @@ impl StreamPeer {
         self.poll();
         has_sent
     }
+}
+
+fn new_node(name: &str, memory_max: u64, now: Instant, seed: u8) -> Node {
+    let config = Config::new(AppId::new(name).unwrap())
+        .heartbeat_interval(None)
+        .max_message_bytes(MAX_ITEM.into())
+        .memory_max(memory_max);
+    Node::new(config, now, 0.0, [seed; 32]).unwrap()
 }
 
 impl Opening {

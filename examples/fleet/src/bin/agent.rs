@@ -41,7 +41,7 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn follow(control: &ControlClient) -> anyhow::Result<()> {
-    let mut config = control.config();
+    let mut config = control.config().keep_trying(); // even if the server refuses it for a while
     loop {
         println!("speed {}", config.recv().await?.speed);
     }

@@ -6,9 +6,10 @@ use nacp_proto::{AppId, Text};
 use super::candidate::Presence;
 use super::task::{Attempt, Position};
 use super::{BACKOFF, Context, Group};
+use crate::decision::is_transient;
 use crate::effect::Outcome;
 use crate::ids::CallId;
-use crate::io::{Timer, backoff, is_transient};
+use crate::io::{Timer, backoff};
 
 impl Group {
     pub(super) fn next_join(&self) -> Option<(CallId, AppId)> {

@@ -243,7 +243,7 @@ impl Group {
             }
             (Note::Lost { reason, was_queued }, Some(app)) => {
                 let has_key = task.key.is_some();
-                if !task.may_repeat() || (!was_queued && self.is_exhausted(cx, id, &app)) {
+                if !was_queued && self.is_exhausted(cx, id, &app) {
                     self.fail(cx, id, Outcome::Unanswered(reason));
                 } else if !has_key {
                     self.mark_unavailable(cx.io, &app);

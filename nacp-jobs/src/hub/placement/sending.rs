@@ -4,10 +4,11 @@ use nacp_link::{Refused, Request};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
 
 use super::{Placement, Sent};
+use crate::decision::is_transient;
 use crate::hub::attempts::{Channel, Kind};
 use crate::hub::ledger::Ledger;
 use crate::ids::JobId;
-use crate::io::{HubPurpose, Io, Purpose, is_transient};
+use crate::io::{HubPurpose, Io, Purpose};
 use crate::mailbox::Mailbox;
 use crate::wire::{self, Assignment};
 

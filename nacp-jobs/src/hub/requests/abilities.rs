@@ -22,7 +22,7 @@ use crate::wire::{
 
 /// A call of one of the hub's abilities.
 #[derive(Clone, Copy)]
-pub(in crate::hub) struct Call<'a> {
+pub(in crate::hub) struct AbilityCall<'a> {
     pub(in crate::hub) app: &'a AppId,
     pub(in crate::hub) ability: &'a str,
     pub(in crate::hub) argument: (&'a Payload, Option<&'a Headers>),
@@ -42,10 +42,10 @@ impl Hub {
     pub(super) fn serve_call(
         &mut self,
         io: &mut Io,
-        call: Call<'_>,
+        call: AbilityCall<'_>,
         operator: Operator,
     ) -> Result<(), Unread> {
-        let Call { app, ability, .. } = call;
+        let AbilityCall { app, ability, .. } = call;
         match self.reply_to(io, call) {
             Err(Unserved::Unread(unread)) => return Err(unread),
             Err(Unserved::Refused(refusal)) if wire::BATCH_ABILITIES.contains(&ability) => {
@@ -72,7 +72,7 @@ impl Hub {
         Ok(())
     }
 
-    fn reply_to(&mut self, io: &mut Io, call: Call<'_>) -> Result<Reply, Unserved> {
+    fn reply_to(&mut self, io: &mut Io, call: AbilityCall<'_>) -> Result<Reply, Unserved> {
         let (app, ability, (argument, headers)) = (call.app, call.ability, call.argument);
         match ability {
             wire::HISTORY | wire::FIND => {

@@ -3,7 +3,7 @@
 use nacp_link::{Requested, RunningId, Undelivered};
 use nacp_proto::AppId;
 
-use super::abilities::Call;
+use super::abilities::AbilityCall;
 use super::admission::key_of;
 use super::control::Command;
 use crate::hub::Hub;
@@ -34,7 +34,12 @@ impl Hub {
         true
     }
 
-    pub(in crate::hub) fn handle_call(&mut self, io: &mut Io, call: Call<'_>, operator: Operator) {
+    pub(in crate::hub) fn handle_call(
+        &mut self,
+        io: &mut Io,
+        call: AbilityCall<'_>,
+        operator: Operator,
+    ) {
         let serve = |hub: &mut Self, io: &mut Io| hub.serve_call(io, call, operator.clone());
         self.serve_or_defer(io, call.app, serve, || Task::Ability {
             app: call.app.clone(),
@@ -133,7 +138,7 @@ impl Hub {
                 headers,
                 operator,
             } => {
-                let call = Call {
+                let call = AbilityCall {
                     app,
                     ability: name,
                     argument: (argument, headers.as_ref()),

@@ -3,13 +3,14 @@
 use nacp_link::{ANSWER_LOST, Answer, Settlement, Undelivered};
 use nacp_proto::{AppId, Outcome, Response, Text};
 
+use crate::decision::is_transient;
 use crate::failure::{self, Failure, FailureClass};
 use crate::hub::Hub;
 use crate::hub::job::blame::{Cause, Company};
 use crate::hub::job::record::error_text;
 use crate::hub::job::state::State;
 use crate::ids::JobId;
-use crate::io::{Io, is_transient};
+use crate::io::Io;
 use crate::wire::detached;
 
 /// A worker chooses the reason for a failure, and the record keeps it in memory.

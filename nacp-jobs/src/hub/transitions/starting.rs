@@ -3,6 +3,7 @@
 use nacp_link::{Answer, Refused};
 use nacp_proto::{AppId, Payload, Text};
 
+use crate::decision::is_transient;
 use crate::hub::Hub;
 use crate::hub::attempts::{Attempt, Channel};
 use crate::hub::job::blame::Cause;
@@ -12,7 +13,7 @@ use crate::hub::pending::{Commit, Read};
 use crate::hub::placement::Sent;
 use crate::hub::storage::format;
 use crate::ids::JobId;
-use crate::io::{Io, is_transient};
+use crate::io::Io;
 
 impl Hub {
     /// Gives queued jobs to the free slots.

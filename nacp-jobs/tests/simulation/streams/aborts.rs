@@ -49,7 +49,7 @@ fn an_aborted_watch_neither_delays_a_drain_nor_is_reopened() {
 }
 
 #[test]
-fn each_status_of_a_dropped_cancellable_job_gets_an_abort() {
+fn the_first_status_of_a_dropped_cancellable_job_gets_an_abort() {
     let mut peer = connect();
     let mut job = peer.job("plain", Payload::null());
     job.to = peer.node.app_id().clone();
@@ -62,9 +62,8 @@ fn each_status_of_a_dropped_cancellable_job_gets_an_abort() {
     let Some(Event::Request(job)) = peer.events.pop() else {
         panic!("no request has arrived");
     };
-    // The second stands for a new instance, to which only the request has been replayed.
     let status = Payload::new(&BTreeMap::from([("isCancellable", true)])).unwrap();
-    for count in [1, 2] {
+    for _ in 0..2 {
         let token = peer.token();
         peer.node
             .tell(peer.now, &job.running, (Tell::State, &status), Some(token))
@@ -79,7 +78,7 @@ fn each_status_of_a_dropped_cancellable_job_gets_an_abort() {
                 }
             )
         };
-        assert_eq!(peer.events.iter().filter(is_abort).count(), count);
+        assert_eq!(peer.events.iter().filter(is_abort).count(), 1);
     }
 }
 

@@ -162,6 +162,27 @@ fn only_a_temporary_error_reopens_it() {
 }
 
 #[test]
+fn one_that_keeps_trying_reopens_after_every_error_that_is_not_permanent() {
+    for (outcome, delay) in [
+        (refusal("forbidden", None), Some(50)),
+        (refusal("processor-rejected", None), Some(50)),
+        (refusal("no-processor", None), Some(50)),
+        (
+            refusal("processor-failed", Some(Failure::ABORTED)),
+            Some(50),
+        ),
+        (response(Answer::failed("broken")), Some(50)),
+        (refusal("processor-failed", Some(Failure::PERMANENT)), None),
+        (response(Answer::ok(Payload::null())), None),
+        (Outcome::Unanswered(Undelivered::Terminated), None),
+    ] {
+        let mut watch = Watch::new(0);
+        watch.watcher.keep_trying();
+        assert_eq!(watch.finish(&outcome), delay, "{outcome:?}");
+    }
+}
+
+#[test]
 fn a_missing_method_reopens_it_only_after_a_value() {
     for missing in [
         refusal("no-processor", None),

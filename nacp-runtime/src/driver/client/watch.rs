@@ -32,6 +32,7 @@ use slot::Reader;
 #[must_use = "a watch does nothing until it is first used"]
 pub struct Watch<T, E = HandlerError> {
     job: OutgoingJob,
+    keeps_trying: bool,
     reader: Reader<T>,
     task: Arc<OnceLock<AbortOnDropHandle<()>>>,
     has_yielded: bool,
@@ -46,6 +47,17 @@ impl<T, E> Watch<T, E> {
         self
     }
 
+    /// Reopens the watch after any error of the server, with the usual backoff of up to 5 s: a refused token, a failure of the
+    /// method, or an abort. Use it where nobody would restart the program, as on a device.
+    ///
+    /// [`recv`](Self::recv) does not return such an error. The first of a series is logged as a warning. An error that is
+    /// [permanent](HandlerError::permanent) still ends the watch, as does its [`timeout`](Self::timeout).
+    #[doc(alias("forever", "retry"))]
+    pub const fn keep_trying(mut self) -> Self {
+        self.keeps_trying = true;
+        self
+    }
+
     request_options!(job: header, headers, within, among);
 }
 
@@ -53,6 +65,7 @@ impl<T, E> From<Outgoing> for Watch<T, E> {
     fn from(outgoing: Outgoing) -> Self {
         Self {
             job: outgoing.into(),
+            keeps_trying: false,
             reader: Reader::new(),
             task: Arc::default(),
             has_yielded: false,
@@ -89,8 +102,9 @@ impl<T: DeserializeOwned + Clone + Send + 'static, E: ServiceError> Watch<T, E> 
     }
 
     fn open(&self) -> &Reader<T> {
-        self.task
-            .get_or_init(|| follower::spawn(self.job.clone(), self.reader.slot()));
+        self.task.get_or_init(|| {
+            follower::spawn(self.job.clone(), self.keeps_trying, self.reader.slot())
+        });
         &self.reader
     }
 
@@ -116,6 +130,7 @@ impl<T, E> Clone for Watch<T, E> {
     fn clone(&self) -> Self {
         Self {
             job: self.job.clone(),
+            keeps_trying: self.keeps_trying,
             reader: self.reader.clone(),
             task: Arc::clone(&self.task),
             has_yielded: false,

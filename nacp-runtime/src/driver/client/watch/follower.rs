@@ -14,7 +14,11 @@ use crate::clock::{now, sleep_until};
 use crate::driver::client::outgoing_job::OutgoingJob;
 use crate::{Call, RequestError, StreamError};
 
-pub(super) fn spawn(mut job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDropHandle<()> {
+pub(super) fn spawn(
+    mut job: OutgoingJob,
+    keeps_trying: bool,
+    slot: Arc<dyn AnySlot>,
+) -> AbortOnDropHandle<()> {
     let driver = Arc::clone(job.outgoing.route.driver());
     let disowned = match job.outgoing.destination() {
         Some(app) => driver.lock().pending.watched.add(app),
@@ -27,8 +31,13 @@ pub(super) fn spawn(mut job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDrop
     if job.outgoing.has_header_function() {
         watcher.renew_headers();
     }
+    if keeps_trying {
+        watcher.keep_trying();
+    }
     let follower = Follower {
         job,
+        keeps_trying,
+        has_warned: false,
         slot,
         watcher,
         opened: CancellationToken::new(),
@@ -40,6 +49,9 @@ pub(super) fn spawn(mut job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDrop
 
 struct Follower {
     job: OutgoingJob,
+    keeps_trying: bool,
+    /// Whether an error of the server has been logged as a warning since the last value.
+    has_warned: bool,
     slot: Arc<dyn AnySlot>,
     watcher: Watcher,
     /// Cancelled by the first value.
@@ -130,6 +142,7 @@ impl Follower {
     fn handle_item(&mut self, item: &Payload) {
         self.watcher.handle_value();
         self.opened.cancel();
+        self.has_warned = false;
         if !self.slot.put(item, self.watcher.is_connected()) {
             tracing::warn!(
                 watch = self.job.outgoing.name(),
@@ -160,7 +173,7 @@ impl Follower {
     }
 
     /// A program that only reads the latest value sees no error.
-    fn log(&self, error: &StreamError, reopens: bool) {
+    fn log(&mut self, error: &StreamError, reopens: bool) {
         let watch = self.job.outgoing.name();
         match (error, reopens) {
             (StreamError::Job(RequestError::HeaderFunction(_)), _)
@@ -168,6 +181,14 @@ impl Follower {
             // Its text may quote a secret.
             (StreamError::Job(RequestError::HeaderFunction(_)), _) => {
                 tracing::warn!(watch, "cannot open a watch: the header function failed")
+            }
+            (StreamError::Job(failure), true)
+                if self.keeps_trying
+                    && !self.has_warned
+                    && failure.rejection().is_some_and(|it| !it.is_unavailable()) =>
+            {
+                self.has_warned = true;
+                tracing::warn!(watch, %error, "a watch has failed, and keeps trying")
             }
             (_, true) => tracing::debug!(watch, %error, "reopening a watch"),
             (

@@ -1,0 +1,176 @@
+//! How a request has ended: the only place where the machines that send requests classify an error.
+
+use nacp_link::{ANSWER_LOST, Settlement, Undelivered, is_handed_back};
+use nacp_proto::{Outcome as Verdict, Payload};
+
+use crate::effect::Outcome;
+use crate::failure::{Failure, FailureClass, RECALLED, is_declined};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Ending {
+    pub(crate) cause: Cause,
+    pub(crate) started: Started,
+}
+
+/// Whether this request has started a handler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Started {
+    No,
+    Maybe,
+    Yes,
+}
+
+/// What the link has reported about a request, just before its settlement (specification, 4.9.4).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    None,
+    /// It was transmitted, but only to a session that has refused it or given it back.
+    Unstarted,
+    /// It was never transmitted.
+    Unsent,
+}
+
+/// Those before `Succeeded` mean that there is no response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    /// The link was dropped, or there is no route.
+    Absent,
+    /// The app has restarted, or has dropped its side of the link.
+    SessionLost,
+    Evicted,
+    Timeout,
+    /// The holder has given up waiting for the app.
+    Unreachable,
+    SendFailed,
+    Poisoned,
+    /// It is too large, this app has terminated, or the like.
+    Undeliverable,
+
+    Succeeded,
+    /// The app takes no work at the moment, as during a drain.
+    Unavailable,
+    /// The worker has taken it out of its queue, as the dispatcher had asked.
+    Recalled,
+    /// The handler has rejected it before doing any of the work.
+    Declined,
+    NotFound,
+    /// The worker no longer has a job that it accepted.
+    Expired,
+    LimitReached,
+    /// The handler's response could not be delivered.
+    AnswerLost,
+    /// Any other refusal, such as for a permission or a bad argument.
+    Refused,
+    /// The handler has failed or panicked.
+    Failed,
+    /// The handler has failed, and says that no retry can succeed.
+    Permanent,
+    Aborted,
+    /// An error that a request of another form, or with newer headers, may not get. Only its sender can tell.
+    WrongForm,
+}
+
+impl Ending {
+    pub(crate) fn of(settlement: &Settlement, evidence: Evidence) -> Self {
+        let mut ending = if let Settlement::Answered(it) = settlement {
+            Self::of_response(&it.response.outcome, &it.response.payload)
+        } else {
+            Self::of_loss(settlement.undelivered().unwrap_or(Undelivered::Terminated))
+        };
+        if evidence != Evidence::None {
+            ending.started = Started::No;
+        }
+        ending
+    }
+
+    pub(crate) fn of_outcome(outcome: &Outcome) -> Self {
+        match outcome {
+            Outcome::Response {
+                outcome, payload, ..
+            } => Self::of_response(outcome, payload),
+            Outcome::Unanswered(reason) => Self::of_loss(*reason),
+            Outcome::Unreachable(_) => Self::of_loss(Undelivered::Unreachable),
+            Outcome::TimedOutAfterRefusal(_) => Self::of_loss(Undelivered::Timeout),
+            // The application has asked not to wait for one.
+            Outcome::NoWorker => Self::of_loss(Undelivered::Refused),
+        }
+    }
+
+    pub(crate) const fn of_loss(reason: Undelivered) -> Self {
+        Self {
+            cause: Cause::of_loss(reason),
+            started: Started::Maybe,
+        }
+    }
+
+    fn of_response(verdict: &Verdict, payload: &Payload) -> Self {
+        let cause = match verdict {
+            Verdict::Ok => Cause::Succeeded,
+            Verdict::NotOk { why } => Cause::of_error(why.as_deref(), payload),
+        };
+        #[expect(clippy::wildcard_enum_match_arm, reason = "the others prove nothing")]
+        let started = match cause {
+            Cause::Succeeded
+            | Cause::Declined
+            | Cause::AnswerLost
+            | Cause::Failed
+            | Cause::Permanent => Started::Yes,
+            Cause::Unavailable if is_handed_back(payload) => Started::Yes,
+            // The request may be a replay, which an earlier instance of the app has started.
+            _ => Started::Maybe,
+        };
+        Self { cause, started }
+    }
+}
+
+impl Cause {
+    const fn of_loss(reason: Undelivered) -> Self {
+        match reason {
+            Undelivered::PeerGone | Undelivered::NoRoute => Self::Absent,
+            Undelivered::SessionLost => Self::SessionLost,
+            Undelivered::Evicted => Self::Evicted,
+            Undelivered::Timeout => Self::Timeout,
+            Undelivered::Unreachable => Self::Unreachable,
+            Undelivered::SendFailed => Self::SendFailed,
+            Undelivered::Poisoned => Self::Poisoned,
+            Undelivered::SelfAddressed
+            | Undelivered::Refused
+            | Undelivered::Terminated
+            | Undelivered::TooLarge
+            | Undelivered::Discarded
+            | Undelivered::AbortPending
+            | _ => Self::Undeliverable,
+        }
+    }
+
+    fn of_error(why: Option<&str>, payload: &Payload) -> Self {
+        let failure = Failure::read(payload);
+        match FailureClass::of(why, payload) {
+            _ if failure.is_unavailable && failure.is(RECALLED) => Self::Recalled,
+            _ if failure.is_unavailable => Self::Unavailable,
+            FailureClass::NotFound => Self::NotFound,
+            FailureClass::Expired => Self::Expired,
+            FailureClass::Aborted => Self::Aborted,
+            FailureClass::Failed if failure.is(Failure::PERMANENT) => Self::Permanent,
+            FailureClass::Failed | FailureClass::Panicked => Self::Failed,
+            FailureClass::Refused if is_declined(why, &failure) => Self::Declined,
+            FailureClass::Refused if why == Some("limit-reached") => Self::LimitReached,
+            FailureClass::Refused if failure.is(ANSWER_LOST) => Self::AnswerLost,
+            FailureClass::Refused => Self::Refused,
+        }
+    }
+
+    pub(crate) fn is_error_response(self) -> bool {
+        self > Self::Succeeded
+    }
+}
+
+/// Returns whether a message has failed only because of its route or its app's absence, so that a later one may arrive.
+///
+/// It is for what needs no decision: a signal, a report, or a request that the node has refused and that is still where it waited.
+pub(crate) const fn is_transient(reason: Undelivered) -> bool {
+    matches!(
+        Cause::of_loss(reason),
+        Cause::Absent | Cause::SessionLost | Cause::Evicted
+    )
+}
