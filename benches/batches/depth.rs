@@ -1,7 +1,7 @@
 //! The cost of one job behind a queue of constant depth, over 10,000 concurrency keys and 10 priorities.
 
 use crate::Outcome;
-use crate::turns::{Queue, compare};
+use crate::comparison::{Queue, compare};
 
 pub(crate) async fn run(depth: usize) -> Outcome {
     let mut queues = [Queue::fill(1000).await?, Queue::fill(depth).await?];

@@ -5,9 +5,9 @@
 #![expect(clippy::print_stdout, reason = "it prints its figures")]
 
 mod commands;
+mod comparison;
 mod depth;
 mod hub;
-mod turns;
 mod waiting;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;

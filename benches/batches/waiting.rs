@@ -5,8 +5,8 @@ use std::time::Duration;
 use nacp::{HandlerError, JobContext, JobOptions, NApp};
 
 use crate::Outcome;
+use crate::comparison::{Queue, compare};
 use crate::hub::{JOB, PACED, argument, fan_out};
-use crate::turns::{Queue, compare};
 
 /// The waiting jobs come in groups of this size, each with its own batch or concurrency key.
 const GROUP: usize = 100;

@@ -11,7 +11,7 @@ use nacp::Arrivals;
 use nacp::proto::{FrameHeader, Instance, MsgId};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use crate::schedule::Route;
+use crate::schedule::SubjectPair;
 use crate::sending::Publisher;
 use crate::subjects::Subjects;
 use crate::window::Control;
@@ -114,7 +114,7 @@ impl Reader {
                 continue;
             };
             if let Some(to) = message.reply {
-                let route = Route {
+                let route = SubjectPair {
                     from: message.subject,
                     to,
                 };

@@ -21,7 +21,7 @@ use nacp::{Arrivals, Fabric};
 use tokio::sync::watch;
 
 pub use error::NatsError;
-use schedule::Route;
+use schedule::SubjectPair;
 use sending::Publisher;
 pub use servers::Servers;
 pub use status::Status;
@@ -97,7 +97,7 @@ impl Fabric for Nats {
     }
 
     fn send(&self, from: Instance, to: Option<Instance>, message: Encoded) -> bool {
-        let route = Route {
+        let route = SubjectPair {
             from: self.subjects.of(Some(from)),
             to: self.subjects.of(to),
         };

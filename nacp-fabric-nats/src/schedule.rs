@@ -27,12 +27,12 @@ const MAX_CONTROLS: usize = 1 << 16;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Route {
+pub(crate) struct SubjectPair {
     pub(crate) from: Subject,
     pub(crate) to: Subject,
 }
 
-impl Hash for Route {
+impl Hash for SubjectPair {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.to.as_str().hash(state);
     }
@@ -40,10 +40,10 @@ impl Hash for Route {
 
 #[derive(Default)]
 pub(crate) struct Schedule {
-    lanes: HashMap<Route, Lane>,
+    lanes: HashMap<SubjectPair, Lane>,
     /// The lanes that may be able to send, by the number of their first message.
-    ready: BTreeMap<u128, Route>,
-    controls: VecDeque<(Route, Control)>,
+    ready: BTreeMap<u128, SubjectPair>,
+    controls: VecDeque<(SubjectPair, Control)>,
     last_number: u128,
     bytes: usize,
 }
@@ -63,7 +63,7 @@ struct Queued {
 }
 
 impl Lane {
-    fn head(&self, route: &Route) -> Option<(u128, Route)> {
+    fn head(&self, route: &SubjectPair) -> Option<(u128, SubjectPair)> {
         Some((self.messages.front()?.number, route.clone()))
     }
 }
@@ -73,7 +73,7 @@ impl Schedule {
     pub(crate) fn push(
         &mut self,
         now: Instant,
-        route: &Route,
+        route: &SubjectPair,
         is_broadcast: bool,
         message: Encoded,
     ) -> bool {
@@ -104,7 +104,7 @@ impl Schedule {
     }
 
     /// Handles a flow control message from the destination of `route`.
-    pub(crate) fn handle(&mut self, now: Instant, route: Route, control: Control) {
+    pub(crate) fn handle(&mut self, now: Instant, route: SubjectPair, control: Control) {
         match control {
             Control::Mark(_) if self.controls.len() >= MAX_CONTROLS => {}
             Control::Mark(offset) => self.controls.push_back((route, Control::Echo(offset))),
@@ -133,7 +133,7 @@ impl Schedule {
     }
 
     /// Returns the next payload to publish, of at most `size` bytes.
-    pub(crate) fn pop(&mut self, now: Instant, size: ChunkSize) -> Option<(Route, Bytes)> {
+    pub(crate) fn pop(&mut self, now: Instant, size: ChunkSize) -> Option<(SubjectPair, Bytes)> {
         if let Some((route, control)) = self.controls.pop_front() {
             return Some((route, control.to_bytes()));
         }
@@ -184,7 +184,7 @@ mod tests {
     fn a_blocked_destination_delays_and_starves_no_other() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         let mut push = |to: &'static str, len| {
-            let route = Route {
+            let route = SubjectPair {
                 from: "own".into(),
                 to: to.into(),
             };

@@ -29,7 +29,7 @@ impl WebEndpoint {
             Some(proxy) => (proxy.server_for(&self.url)?, None),
             None => (None, Proxy::variable_for(&self.url)),
         };
-        let route = Route {
+        let route = HostPath {
             host,
             proxy,
             unused_variable,
@@ -65,7 +65,7 @@ impl WebEndpoint {
 }
 
 /// The way to a host, below TLS.
-struct Route<'a> {
+struct HostPath<'a> {
     host: &'a Address,
     proxy: Option<Server>,
     /// The variable that names a proxy for this host, if the option is off.
@@ -74,7 +74,7 @@ struct Route<'a> {
     stages: &'a Stages,
 }
 
-impl Route<'_> {
+impl HostPath<'_> {
     async fn connect(&self) -> Result<Connection, TransportError> {
         let Some(proxy) = &self.proxy else {
             return self.connect_directly().await;
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn headers_cross_a_readable_connection_only_if_that_is_allowed() {
-        let route = Route {
+        let route = HostPath {
             host: &"localhost:80".parse().unwrap(),
             proxy: None,
             unused_variable: None,

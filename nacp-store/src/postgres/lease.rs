@@ -70,7 +70,7 @@ impl Lease {
         };
         let state = state.clone();
         let task = tokio::spawn(async move {
-            let mut holder = Holder {
+            let mut holder = LeaseKeeper {
                 state: &state,
                 session: Some(session),
                 renewed_at: Instant::now(),
@@ -153,7 +153,7 @@ async fn enlist(state: &State, follows_outage: bool) -> Result<Arc<Session>, Fau
 }
 
 /// The active hub's side of the lease.
-struct Holder<'a> {
+struct LeaseKeeper<'a> {
     state: &'a State,
     session: Option<Arc<Session>>,
     renewed_at: Instant,
@@ -162,7 +162,7 @@ struct Holder<'a> {
     has_standby: bool,
 }
 
-impl Holder<'_> {
+impl LeaseKeeper<'_> {
     /// Renews the lease, and returns why it was lost.
     async fn hold(&mut self) -> Fault {
         let settings = &self.state.settings;
