@@ -123,7 +123,7 @@ fn job(intent: Intent, ending: Ending) -> Decision {
         Cause::Absent | Cause::SessionLost => lost_job(intent, ending, Delay::None),
         Cause::Evicted => lost_job(intent, ending, Delay::Eviction),
         Cause::Unavailable | Cause::Recalled => refused_job(intent, ending),
-        Cause::WrongForm if intent.has_key() => Decision::Resend(Delay::None),
+        Cause::Curable if intent.has_key() => Decision::Resend(Delay::None),
         _ if intent.is_aborted => Decision::Finish,
         Cause::Declined | Cause::NotFound | Cause::Expired if is_dispatched => Decision::Move,
         Cause::Failed => Decision::Resend(Delay::Retry),
@@ -141,7 +141,7 @@ fn job(intent: Intent, ending: Ending) -> Decision {
         | Cause::Refused
         | Cause::Permanent
         | Cause::Aborted
-        | Cause::WrongForm => Decision::Finish,
+        | Cause::Curable => Decision::Finish,
     }
 }
 
@@ -194,7 +194,7 @@ fn watch(intent: Intent, cause: Cause) -> Decision {
         | Cause::Recalled
         | Cause::LimitReached
         | Cause::AnswerLost
-        | Cause::WrongForm => true,
+        | Cause::Curable => true,
         // At first a missing method is a mistake. Later it is a server that was rolled back, or has yet to add its handlers.
         Cause::NotFound => is_persistent || intent.repeat == Repeat::Resubmitted,
         Cause::Declined | Cause::Expired | Cause::Refused | Cause::Failed | Cause::Aborted => {

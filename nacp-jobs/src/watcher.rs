@@ -104,7 +104,7 @@ impl Watcher {
             && decide(self.intent, ending) == Decision::Finish
             && self.had_stale_headers();
         if self.has_renewed {
-            ending.cause = Cause::WrongForm;
+            ending.cause = Cause::Curable;
         }
         (decide(self.intent, ending) != Decision::Finish).then(|| self.postpone(now))
     }

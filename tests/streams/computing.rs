@@ -36,14 +36,26 @@ async fn tokens(receipts: Receipts, _: JobContext, index: usize, mut output: Sen
             .recv_timeout(Duration::from_secs(30));
         assert_eq!(receipt, Ok(()), "token {token} has not left");
     }
-    Ok(())
+    output.close().await
 }
 
-fn assert_tokens_leave(runtime: Runtime, streams: usize) {
+async fn tokens_of_a_task(
+    receipts: Receipts,
+    ctx: JobContext,
+    index: usize,
+    output: Sender<u32>,
+) -> Done {
+    tokio::spawn(tokens(receipts, ctx, index, output))
+        .await
+        .unwrap()
+}
+
+fn assert_tokens_leave(runtime: Runtime, job: &str, streams: usize) {
     let (receipts, received): (Vec<_>, Vec<_>) = (0..streams).map(|_| mpsc::channel()).unzip();
     let received: Receipts = received.into_iter().map(Mutex::new).collect();
     let server = NApp::builder("server")
-        .job("tokens", (received, tokens))
+        .job("tokens", (Arc::clone(&received), tokens))
+        .job("tokens of a task", (received, tokens_of_a_task))
         .queue_max_count(32);
     let server = runtime
         .block_on(server.listen("127.0.0.1:0").start())
@@ -60,7 +72,7 @@ fn assert_tokens_leave(runtime: Runtime, streams: usize) {
             client.connect(target.as_str()).await.unwrap();
             let read = async |(index, receipts): (usize, mpsc::Sender<()>)| {
                 let (_, mut output, _) = client
-                    .run("server", "tokens", &index)
+                    .run("server", job, &index)
                     .open::<(), u32>()
                     .await
                     .unwrap();
@@ -84,13 +96,13 @@ fn tokens_leave_while_handlers_compute_on_every_thread() {
         .worker_threads(2)
         .enable_all()
         .build();
-    assert_tokens_leave(runtime.unwrap(), 3);
+    assert_tokens_leave(runtime.unwrap(), "tokens", 3);
 }
 
 #[test]
-fn tokens_leave_while_a_handler_computes_on_the_only_thread() {
-    assert_tokens_leave(
-        Builder::new_current_thread().enable_all().build().unwrap(),
-        1,
-    );
+fn tokens_leave_while_a_handler_or_its_task_computes_on_the_only_thread() {
+    for job in ["tokens", "tokens of a task"] {
+        let runtime = Builder::new_current_thread().enable_all().build();
+        assert_tokens_leave(runtime.unwrap(), job, 1);
+    }
 }

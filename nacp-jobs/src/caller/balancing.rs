@@ -45,8 +45,8 @@ impl Caller {
 }
 
 impl Call {
-    /// Records the response with which a worker returns the call to the dispatcher.
-    pub(super) fn note_refusal(&mut self, note: Note, response: &Response) {
+    /// Handles the response with which a worker returns the call: notes whether that worker may still run the job, and its refusal.
+    pub(super) fn leave_worker(&mut self, note: Note, response: &Response) {
         if note != Note::Unavailable {
             self.reach_worker();
         } else if let Some(stored) = self.acceptance.take().filter(|it| it.is_stored) {

@@ -37,7 +37,7 @@ impl Caller {
                 return self.finish(io, id, Outcome::local_error(error));
             }
             if call.needs_other_form(io, response, ending) {
-                ending.cause = Cause::WrongForm;
+                ending.cause = Cause::Curable;
             }
         }
         call.choose_next_form(&settlement);
@@ -158,7 +158,7 @@ impl Caller {
                 .unwrap_or(Note::Unavailable),
         };
         if let Settlement::Answered(answered) = settlement {
-            call.note_refusal(note, &answered.response);
+            call.leave_worker(note, &answered.response);
         } else {
             call.leave_run_behind(ending);
         }

@@ -30,7 +30,7 @@ pub(crate) enum Evidence {
     Unsent,
 }
 
-/// Those before `Succeeded` mean that there is no response.
+/// Why a request has ended. The order matters: no response, then `Succeeded`, then the error responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
     /// The link was dropped, or there is no route.
@@ -47,7 +47,8 @@ pub(crate) enum Cause {
     Undeliverable,
 
     Succeeded,
-    /// The app takes no work at the moment, as during a drain.
+    /// The app takes no work at the moment, as during a drain. A draining worker with a store still accepts keyed jobs for its
+    /// successor, so their requests end as `Absent` when it leaves.
     Unavailable,
     /// The worker has taken it out of its queue, as the dispatcher had asked.
     Recalled,
@@ -66,8 +67,9 @@ pub(crate) enum Cause {
     /// The handler has failed, and says that no retry can succeed.
     Permanent,
     Aborted,
-    /// An error that a request of another form, or with newer headers, may not get. Only its sender can tell.
-    WrongForm,
+    /// An error that the sender knows how to avoid: without a mark that the worker does not know, with one that carries an abort
+    /// to a job that has failed, or with a watch's new headers.
+    Curable,
 }
 
 impl Ending {
@@ -79,6 +81,10 @@ impl Ending {
         };
         if evidence != Evidence::None {
             ending.started = Started::No;
+            // The link reports no other response as unstarted, and reads a refusal even if that has no text.
+            if ending.cause.is_error_response() && ending.cause != Cause::Recalled {
+                ending.cause = Cause::Unavailable;
+            }
         }
         ending
     }

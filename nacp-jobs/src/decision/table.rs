@@ -5,6 +5,9 @@ use super::*;
 const LEGEND: &str = "\
 What follows when a request has ended. A row is its cause, and in brackets whether it has started a handler. A column is what it was for.
 `decision.rs` defines the terms. `.` is Finish, and so is every ending that has no row.
+
+Limits apply afterwards. A held request fails when its time is up, which after a Timeout is at once. Nothing is resent to a named app for a
+job whose handle has been dropped, unless it is aborted. A dispatched job that waits to be resent moves after the failover delay.
 ";
 
 /// Every cause, with what can be known about the start.
@@ -31,7 +34,7 @@ const ENDINGS: &[(Cause, &[Started])] = {
         (Cause::Failed, &[Yes]),
         (Cause::Permanent, &[Yes]),
         (Cause::Aborted, &[Maybe, Yes]),
-        (Cause::WrongForm, &[Maybe]),
+        (Cause::Curable, &[Maybe]),
     ]
 };
 

@@ -2,7 +2,7 @@
 //!
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
 //! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`], [`windows`], [`early_ends`],
-//! [`renewals`] and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some
+//! [`holds`] and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some
 //! of them hostile. [`restarts`] and [`watches`] each run a [`fleet`] of other programs on the same network.
 
 mod aborts;
@@ -12,6 +12,7 @@ mod early_ends;
 mod ends;
 mod fleet;
 mod hand;
+mod holds;
 mod host;
 mod jobs;
 mod losses;
@@ -19,7 +20,6 @@ mod network;
 mod openings;
 mod oracle;
 mod record;
-mod renewals;
 mod restarts;
 mod scenario;
 mod silence;

@@ -19,6 +19,7 @@ pub(crate) use encoding::Outgoing;
 pub(crate) use poison::Evidence;
 pub(crate) use submission::{Acceptance, Submission};
 
+use std::collections::VecDeque;
 use std::time::Instant;
 
 use nacp_proto::{Account, Body, MessageId, MessageType};
@@ -30,7 +31,7 @@ use crate::out::{self, Out};
 use crate::record::Record;
 use crate::report::{MessageReport, Reason};
 use capacity::Backpressure;
-use overtaking::WaitingSignals;
+use overtaking::WaitingSignal;
 use poison::PoisonDetector;
 
 #[derive(Debug)]
@@ -40,7 +41,8 @@ pub(crate) struct Outbound {
     connection: u32,
     poison: PoisonDetector,
     backpressure: Backpressure,
-    waiting_signals: WaitingSignals,
+    /// Oldest first.
+    waiting_signals: VecDeque<WaitingSignal>,
     /// Counts the payloads that are charged once for all links that hold them.
     shared: Option<Account>,
     submitted: u64,
@@ -55,7 +57,7 @@ impl Outbound {
             connection: 0,
             poison: PoisonDetector::default(),
             backpressure: Backpressure::default(),
-            waiting_signals: WaitingSignals::new(),
+            waiting_signals: VecDeque::new(),
             shared: None,
             submitted: 0,
             replayed: 0,

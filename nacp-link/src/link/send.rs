@@ -206,7 +206,7 @@ impl Link {
 
     /// Names a request in the next notice.
     pub(crate) fn notify_abandoned(&mut self, id: &MessageId, out: &mut Out) {
-        self.outbound.note_notice(&self.cx, id);
+        self.outbound.repeat_notice_at_ack(&self.cx, id);
         if self.cx.session.supports(WireLevel::NOTICES) && self.calls.queue_abandoned(id) {
             out.touch(self.cx.key);
             self.send_abandoned(out);

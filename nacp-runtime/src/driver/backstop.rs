@@ -6,25 +6,25 @@
 //!
 //! Having a sender write at once after a quiet spell would not do: the last item of a burst would still wait for the computation.
 
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::task::{Context, Poll, ready};
+
+use futures_util::future::BoxFuture;
 
 use super::{Driver, Flush};
 use crate::clock::{is_paused, now};
+use crate::executor::scheduler::{is_polled_again, requeue};
 use crate::executor::ticker::{Linger, TICK, Ticked};
+use crate::mutex::Mutex;
+use crate::run::Run;
 
 #[derive(Debug, Default)]
 pub(super) struct Backstop {
+    /// How often the ticker has stood in. It wraps around.
     stand_ins: AtomicUsize,
     linger: Linger,
-}
-
-impl Backstop {
-    /// Returns how often the ticker has stood in. The count wraps around.
-    #[inline]
-    pub(super) fn stand_ins(&self) -> usize {
-        self.stand_ins.load(Relaxed)
-    }
 }
 
 impl Driver {
@@ -50,5 +50,59 @@ impl Ticked for Driver {
             self.unlock(state, now, Flush::Now);
         }
         self.backstop.linger.count_down()
+    }
+}
+
+/// Has the sender of a stream yield if the ticker has stood in since it wrote. An item waits for one yield at most.
+#[derive(Default)]
+pub(super) enum AckWait {
+    #[default]
+    Idle,
+    /// The count of stand-ins at the first write since the last yield.
+    Written(usize),
+    /// The mutex only keeps the sender `Sync`.
+    Yielding(Mutex<BoxFuture<'static, ()>>),
+}
+
+impl AckWait {
+    #[inline]
+    pub(super) fn handle_write(&mut self, driver: &Driver) {
+        if !matches!(self, Self::Written(_)) {
+            *self = Self::Written(driver.backstop.stand_ins.load(Relaxed));
+        }
+    }
+
+    /// `run` is the handler whose output the stream is.
+    #[inline]
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        driver: &Driver,
+        run: Option<&Run>,
+    ) -> Poll<()> {
+        let stand_ins = driver.backstop.stand_ins.load(Relaxed);
+        if matches!(self, Self::Written(then) if *then != stand_ins) && is_polled_again(cx) {
+            *self = Self::Yielding(Mutex::new(match run.filter(|run| run.is_current()) {
+                // The handler's own task then waits for I/O, as at a pause point.
+                Some(run) => {
+                    run.request_yield();
+                    Box::pin(requeue())
+                }
+                None => driver.scheduler.yield_briefly(),
+            }));
+        }
+        if let Self::Yielding(yielding) = self
+            && is_polled_again(cx)
+        {
+            ready!(yielding.get_mut().as_mut().poll(cx));
+            *self = Self::Idle;
+        }
+        Poll::Ready(())
+    }
+}
+
+impl fmt::Debug for AckWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AckWait").finish_non_exhaustive()
     }
 }

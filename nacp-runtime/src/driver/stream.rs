@@ -14,10 +14,10 @@ use bytes::Bytes;
 use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner, Written};
 use nacp_proto::Payload;
 
+use super::backstop::AckWait;
 use super::{Call, Driver, Flush, Invocation};
 use crate::budget::poll_cooperate;
 use crate::clock::now;
-use crate::executor::scheduler::is_polled_again;
 use crate::pending::streams::Half;
 use crate::run::Run;
 
@@ -30,8 +30,7 @@ pub struct StreamWriter {
     end: End,
     /// Whether the next item can be written without a poll of the endpoint.
     has_room: bool,
-    /// The backstop's count at the first write since this writer last yielded for it. So no item waits for two yields.
-    stand_ins: Option<usize>,
+    acks: AckWait,
     must_close: bool,
     is_closed: bool,
 }
@@ -60,6 +59,15 @@ enum Job {
         _call: Arc<Call>,
     },
     Running(Arc<Run>),
+}
+
+impl Job {
+    fn run(&self) -> Option<&Run> {
+        match self {
+            Self::Submitted { .. } => None,
+            Self::Running(run) => Some(run),
+        }
+    }
 }
 
 impl Call {
@@ -100,7 +108,7 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
     let writer = StreamWriter {
         end: end.clone(),
         has_room: false,
-        stand_ins: None,
+        acks: AckWait::default(),
         must_close: false,
         is_closed: false,
     };
@@ -160,28 +168,13 @@ impl StreamWriter {
     /// Polls for room for one item.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        let stand_ins = self.end.driver.backstop.stand_ins();
-        if self.stand_ins.is_some_and(|then| then != stand_ins) && is_polled_again(cx) {
-            self.stand_ins = None;
-            return self.yield_for_acks(cx);
-        }
+        ready!(self.acks.poll(cx, &self.end.driver, self.end.job.run()));
         if self.has_room {
             return self.end.poll_turn(cx).map(Ok);
         }
         ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
         self.has_room = true;
         Poll::Ready(Ok(()))
-    }
-
-    /// A handler's task also waits until the sockets have been read, as at a pause point.
-    fn yield_for_acks<T>(&self, cx: &Context<'_>) -> Poll<T> {
-        if let Job::Running(run) = &self.end.job
-            && run.is_current()
-        {
-            run.request_yield();
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
     }
 
     /// Sends an item, after [`poll_ready`](Self::poll_ready) has succeeded. It needs no flush.
@@ -210,7 +203,7 @@ impl StreamWriter {
         let driver = &self.end.driver;
         let mut state = driver.lock();
         self.has_room = false;
-        self.stand_ins.get_or_insert(driver.backstop.stand_ins());
+        self.acks.handle_write(driver);
         let written = write(&mut state.endpoint, self.end.owner)?;
         self.has_room = written.is_writable;
         if written.fills_segment {

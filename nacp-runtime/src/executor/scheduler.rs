@@ -163,6 +163,16 @@ impl Scheduler {
         self.yield_now().await;
         requeue().await;
     }
+
+    /// As [`yield_to_io`](Self::yield_to_io), for user code, which may run under an executor that it has nested in a task.
+    /// Tokio would never resume it there, so the watchdog's thread does after 10 ms.
+    pub(crate) fn yield_briefly(&self) -> BoxFuture<'static, ()> {
+        let watchdog = self.watchdog.clone().unwrap_or_default();
+        Box::pin(async move {
+            watchdog.briefly(tokio::task::yield_now()).await;
+            requeue().await;
+        })
+    }
 }
 
 struct TrackingWaker(Waker);

@@ -96,7 +96,10 @@ impl Outbound {
     /// Under the policies that evict while online, stops waiting for the oldest ACKs beyond the caps. Their calls keep waiting.
     pub(crate) fn cap_ack_pending(&mut self, cx: &Context, out: &mut Out) {
         if cx.config.overflow == OverflowPolicy::Evict || cx.config.is_strict() {
-            while let Some(record) = self.outbox.evict_pending() {
+            // Evicting a request releases its signals, which must be sent before they are evicted in turn.
+            while self.released_signal().is_none()
+                && let Some(record) = self.outbox.evict_pending()
+            {
                 let reason = Reason::PendingOverflow;
                 out.report_encoded(MessageReport::AckWarning, &record.encoded, reason);
                 out.undelivered(record.token, Undelivered::Evicted);

@@ -7,7 +7,6 @@
 //! A waiting signal keeps its place in the outbox, and counts as submitted. So the caps, a rewind and the end of a session treat it
 //! like any other record, and later records pass it.
 
-use std::collections::VecDeque;
 use std::time::Instant;
 
 use nacp_proto::{Body, MessageId, MessageType, Signal};
@@ -19,8 +18,13 @@ use crate::out::{self, Out};
 use crate::peer::Peer;
 use crate::record::Record;
 
-/// The signals that have been passed over on the present route, oldest first, each with its request.
-pub(super) type WaitingSignals = VecDeque<(Place, MessageId)>;
+/// A signal that has been passed over on the present route.
+#[derive(Debug)]
+pub(super) struct WaitingSignal {
+    place: Place,
+    request: MessageId,
+    is_abort: bool,
+}
 
 impl Outbound {
     /// Passes over the next record of the backlog if it is a signal that must wait. Returns whether it did.
@@ -40,7 +44,11 @@ impl Outbound {
             return false;
         }
         if let Some(place) = self.outbox.submit() {
-            self.waiting_signals.push_back((place, parent_id.clone()));
+            self.waiting_signals.push_back(WaitingSignal {
+                place,
+                request: parent_id.clone(),
+                is_abort,
+            });
         }
         if is_abort {
             // The copy has an id of its own, or the app would take the record for its duplicate.
@@ -49,14 +57,19 @@ impl Outbound {
         true
     }
 
-    /// Returns the oldest waiting signal if it may leave. An unregister waits for nothing, and must be the last message.
-    pub(super) fn released_signal(&self) -> Option<Place> {
-        let (place, request) = self.waiting_signals.front()?;
-        let next = self.outbox.peek().map(|it| it.record.message_type);
-        let is_released = !self.holds(request)
-            || self.outbox.get(*place).is_none()
-            || next == Some(MessageType::Unregister);
-        is_released.then_some(*place)
+    /// Returns a waiting signal that may leave, with its index: the oldest, or an abort.
+    pub(super) fn released_signal(&self) -> Option<(usize, Place)> {
+        let is_released = |it: &WaitingSignal| {
+            // An unregister waits for nothing, and must be the last message.
+            let next = self.outbox.peek().map(|next| next.record.message_type);
+            !self.holds(&it.request)
+                || self.outbox.get(it.place).is_none()
+                || next == Some(MessageType::Unregister)
+        };
+        let mut waiting = self.waiting_signals.iter().enumerate();
+        let (index, signal) =
+            waiting.find(|(index, it)| (*index == 0 || it.is_abort) && is_released(it))?;
+        Some((index, signal.place))
     }
 
     /// Returns the earliest end of the oldest record's ACK timeout, if that is a signal. The acceptance of a later record may have
@@ -70,8 +83,8 @@ impl Outbound {
         sent.checked_add(cx.config.ack_timeout)
     }
 
-    /// Notes that a notice names a request. If the notice can overtake it, the request's ACK will repeat the notice.
-    pub(crate) fn note_notice(&mut self, cx: &Context, request: &MessageId) {
+    /// Has a request's ACK repeat the notice of its abandonment, if that notice can overtake it.
+    pub(crate) fn repeat_notice_at_ack(&mut self, cx: &Context, request: &MessageId) {
         if let Some(record) = self.get_mut(request) {
             record.repeats_notice = cx.state.gateway().is_some();
         }

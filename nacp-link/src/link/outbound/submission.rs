@@ -58,8 +58,8 @@ impl Outbound {
         out: &mut Out,
     ) -> Result<Submission, Place> {
         loop {
-            if let Some(place) = self.released_signal() {
-                return Ok(self.submit_released(cx, place, peer, out));
+            if let Some(signal) = self.released_signal() {
+                return Ok(self.submit_released(cx, signal, peer, out));
             }
             let Some(next) = self.outbox.peek() else {
                 return Ok(Submission::Done);
@@ -88,11 +88,11 @@ impl Outbound {
         }
     }
 
-    /// Sends the oldest signal that has [waited](super::overtaking), unless it has been cancelled meanwhile.
+    /// Sends a signal that has [waited](super::overtaking), unless it has been cancelled meanwhile.
     fn submit_released(
         &mut self,
         cx: &Context,
-        place: Place,
+        (index, place): (usize, Place),
         peer: &mut Peer,
         out: &mut Out,
     ) -> Submission {
@@ -104,7 +104,7 @@ impl Outbound {
             Some(encoded) => self.hand_over(cx, place, encoded, peer, out),
             None => drop(self.outbox.remove(place)),
         }
-        self.waiting_signals.pop_front();
+        self.waiting_signals.remove(index);
         Submission::Progress
     }
 

@@ -1,6 +1,6 @@
 //! What refers to a request does not reach the app before it, whatever the gateway loses (specification, 9.6).
 
-use nacp_link::Token;
+use nacp_link::{OverflowPolicy, Token};
 
 use super::*;
 
@@ -134,6 +134,81 @@ fn an_abort_of_an_acknowledged_request_is_sent_once_and_waits_for_no_other_job()
         gateway.heard_since(&world, mark),
         ["signal abort", "signal m1"]
     );
+}
+
+#[test]
+fn the_repeat_of_an_abort_waits_for_no_other_job() {
+    let (mut world, gateway, lost) = with_job();
+    send(&mut world, &lost, input("m1"));
+    let (_, job) = world.start(0, "z", "e2");
+    send(&mut world, &job, Signal::Abort);
+    let mark = world.mark();
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(gateway.heard_since(&world, mark), ["signal abort"]);
+}
+
+#[test]
+fn an_abort_follows_its_request_to_a_new_instance() {
+    let (mut world, gateway, job) = with_job();
+    send(&mut world, &job, Signal::Abort);
+    let early = gateway.last_id(&world, "signal abort");
+    say(&mut world, &gateway, "z", ack(early));
+    world.advance(secs(10));
+
+    let mut successor = native(&gateway, 2);
+    successor.instance.0 = [b'y'; 16];
+    let info = PeerInfo {
+        native: Some(successor),
+        ..PeerInfo::default()
+    };
+    let response = Response::ok(gateway.last_id(&world, "introduce"), info.to_introduction());
+    let mark = world.mark();
+    say(&mut world, &gateway, "z", Body::Response(response));
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        [
+            "ack answer introduce",
+            "request e1",
+            "signal abort",
+            "signal abort"
+        ]
+    );
+}
+
+#[test]
+fn a_signal_is_sent_before_it_is_evicted_from_ack_pending() {
+    for policy in [OverflowPolicy::Evict, OverflowPolicy::Strict] {
+        let mut world = World::with([quiet("a").overflow(policy).queue_max_count(2)]);
+        let gateway = world.chosen(0, "g", true);
+        gateway.ack_all(&mut world, false);
+        world.signal(0, "z", "m0");
+        world.run();
+        answer_introduction(&mut world, &gateway, 1);
+        let first = gateway.last_id(&world, "signal m0");
+        say(&mut world, &gateway, "z", ack(first));
+
+        // The transport then accepts the whole burst at once.
+        world.set_intake(gateway.wire, 1 - gateway.end, Intake::Stalled);
+        let (mark, (_, job)) = (world.mark(), world.start(0, "z", "e1"));
+        send(&mut world, &job, input("m1"));
+        for label in ["r1", "r2", "r3"] {
+            world.request(0, "z", label);
+        }
+        world.set_intake(gateway.wire, 1 - gateway.end, Intake::Open);
+        world.run();
+        assert_eq!(
+            gateway.heard_since(&world, mark),
+            [
+                "request e1",
+                "request r1",
+                "request r2",
+                "request r3",
+                "signal m1"
+            ],
+            "{policy:?}"
+        );
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! One test for each assumption about tokio. None involves a driver, so a failure here means that tokio has changed.
+//! One test for each assumption about tokio. None involves a driver, so a failure here means that a dependency has changed.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -32,15 +32,30 @@ fn run_as_task<T: Send + 'static>(
 }
 
 #[test]
-fn the_task_that_was_spawned_last_runs_next() {
-    let (log, order) = mpsc::channel();
-    run_as_task(&with_workers(1), async move {
-        for name in ["first", "second", "last"] {
+fn the_task_that_was_woken_or_spawned_last_runs_next() {
+    for is_woken in [false, true] {
+        let (log, order) = mpsc::channel();
+        let say = move |name| {
             let log = log.clone();
-            tokio::spawn(async move { log.send(name) });
-        }
-    });
-    assert_eq!(order.recv_timeout(LIMIT), Ok("last"));
+            async move { log.send(name) }
+        };
+        let runtime = with_workers(1);
+        run_as_task(&runtime, async move {
+            let ((wake, woken), later) = (oneshot::channel(), say("woken"));
+            tokio::spawn(woken.then(|_| later));
+            requeue().await;
+            for name in ["first", "second", "spawned"] {
+                tokio::spawn(say(name));
+            }
+            // Dropping the sender would wake the task too.
+            match is_woken {
+                true => wake.send(()).unwrap(),
+                false => std::mem::forget(wake),
+            }
+        });
+        let expected = if is_woken { "woken" } else { "spawned" };
+        assert_eq!(order.recv_timeout(LIMIT), Ok(expected));
+    }
 }
 
 #[test]
@@ -92,6 +107,22 @@ fn a_yield_lets_the_runtime_read_its_sockets() {
             reader.now_or_never().map(Result::unwrap)
         });
         assert_eq!(read, Some(7));
+    }
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "stands for a computation")]
+fn a_yield_lets_the_runtime_fire_its_timers() {
+    for runtime in both_flavours() {
+        let scheduler = Scheduler::new(runtime.handle().clone());
+        let has_fired = run_as_task(&runtime, async move {
+            let timer = tokio::spawn(tokio::time::sleep(Duration::from_millis(1)));
+            requeue().await;
+            std::thread::sleep(Duration::from_millis(3));
+            scheduler.yield_to_io().await;
+            timer.is_finished()
+        });
+        assert!(has_fired);
     }
 }
 

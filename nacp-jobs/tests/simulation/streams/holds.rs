@@ -1,9 +1,11 @@
-//! A subscription under a hold outlives the crashes of its publisher (specification, 18.4).
+//! What a hold keeps through refusals and crashes (specification, 18.2 and 18.4).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use nacp_jobs::{Effect, HoldId};
-use nacp_link::{Event, Reason};
+use nacp_jobs::{Effect, HoldId, Submission};
+use nacp_link::{Answer, Event, Reason};
+use nacp_proto::Payload;
 use nacp_test_support::stream_peer::StreamPeer;
 
 use super::hand::connect;
@@ -90,4 +92,24 @@ fn a_disconnect_ends_a_subscription_during_its_backoff() {
     peer.exchange();
     let is_end = |it: &&Effect| matches!(it, Effect::Node(Event::StreamEnded { .. }));
     assert_eq!(peer.effects.iter().filter(is_end).count(), 1);
+}
+
+#[test]
+fn a_refusal_as_unavailable_needs_no_text() {
+    let mut peer = connect();
+    let mut job = peer.job("plain", Payload::null());
+    job.to = peer.node.app_id().clone();
+    peer.endpoint.hold(peer.now, HoldId(1), Some(&job.to));
+    let submitted = peer.endpoint.submit(peer.now, &Submission::new(job));
+    submitted.unwrap();
+    peer.exchange();
+    let Some(Event::Request(first)) = peer.events.pop() else {
+        panic!("no request has arrived");
+    };
+    let refusal = Payload::new(&BTreeMap::from([("isUnavailable", true)])).unwrap();
+    let refusal = Answer::not_ok("processor-rejected", refusal);
+    peer.node.respond(peer.now, &first.running, refusal, None);
+    peer.exchange();
+    peer.wait(Duration::from_millis(100));
+    assert!(matches!(peer.events.pop(), Some(Event::Request(_))));
 }
