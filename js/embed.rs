@@ -34,6 +34,7 @@ modules! {
     "src/delivery/heartbeat.js",
     "src/delivery/lull.js",
     "src/delivery/outbox.js",
+    "src/delivery/overtaking.js",
     "src/delivery/sender.js",
     "src/jobs/abandon.js",
     "src/jobs/batches.js",

@@ -60,7 +60,6 @@ impl Call {
         &mut self,
         io: &mut Io,
         request: &MessageId,
-        settlement: &Settlement,
         ending: Ending,
         evidence: Evidence,
     ) {
@@ -77,11 +76,16 @@ impl Call {
             }
             return;
         }
-        if !matches!(settlement, Settlement::Answered(it) if it.missed == Some(0)) {
-            self.progress_gap = ProgressGap::Unreported;
-        }
         if ending.cause == Cause::Timeout && self.only_follows() {
             io.abandon_job(self.worker(), request);
+        }
+    }
+
+    /// Call it if another request follows, whose progress updates are numbered anew.
+    pub(super) fn note_progress_gap(&mut self, settlement: &Settlement, ending: Ending) {
+        let has_all = matches!(settlement, Settlement::Answered(it) if it.missed == Some(0));
+        if !has_all && ending.started != Started::No {
+            self.progress_gap = ProgressGap::Unreported;
         }
     }
 

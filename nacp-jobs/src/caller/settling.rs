@@ -31,7 +31,7 @@ impl Caller {
         };
         let intent = call.intent(&request);
         let mut ending = call.ending(&settlement, evidence);
-        call.record_end(io, &request, &settlement, ending, evidence);
+        call.record_end(io, &request, ending, evidence);
         if let Settlement::Answered(Answered { response, .. }) = &settlement {
             if let Some(error) = call.unsupported(io, response, ending) {
                 return self.finish(io, id, Outcome::local_error(error));
@@ -121,6 +121,7 @@ impl Caller {
             let reason = settlement.undelivered().unwrap_or(Undelivered::Discarded);
             return self.finish(io, id, Outcome::Unanswered(reason));
         }
+        call.note_progress_gap(&settlement, ending);
         let loss = call.loss_note(&settlement, ending);
         call.deadlines.backoff = (!delay.is_zero()).then(|| io.after(delay));
         if let Some(loss) = loss {
@@ -157,6 +158,7 @@ impl Caller {
                 .loss_note(settlement, ending)
                 .unwrap_or(Note::Unavailable),
         };
+        call.note_progress_gap(settlement, ending);
         if let Settlement::Answered(answered) = settlement {
             call.leave_worker(note, &answered.response);
         } else {

@@ -164,16 +164,14 @@ fn an_abort_follows_its_request_to_a_new_instance() {
     let response = Response::ok(gateway.last_id(&world, "introduce"), info.to_introduction());
     let mark = world.mark();
     say(&mut world, &gateway, "z", Body::Response(response));
-    say(&mut world, &gateway, "z", ack(job));
     assert_eq!(
         gateway.heard_since(&world, mark),
-        [
-            "ack answer introduce",
-            "request e1",
-            "signal abort",
-            "signal abort"
-        ]
+        ["ack answer introduce", "request e1"]
     );
+
+    let mark = world.mark();
+    say(&mut world, &gateway, "z", ack(job));
+    assert_eq!(gateway.heard_since(&world, mark), ["signal abort"]);
 }
 
 #[test]
@@ -226,6 +224,9 @@ fn a_notice_leaves_at_once_and_is_repeated_at_the_ack_of_its_request() {
 
     let mark = world.mark();
     say(&mut world, &gateway, "z", ack(job));
-    assert_eq!(gateway.heard_since(&world, mark), [NOTICE]);
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["ack answer request", NOTICE]
+    );
     assert_eq!(gateway.last(&world, NOTICE).body, first.body);
 }
