@@ -1,3 +1,5 @@
+// The steps of a record here and in `row` are `inline(always)`: without that, the benchmark `push_settle` takes a tenth longer.
+
 use std::fmt;
 use std::time::Instant;
 
@@ -96,7 +98,7 @@ impl<R: Record> Outbox<R> {
     /// # Errors
     ///
     /// Returns the record if the backlog is full, unless it is [exempt](Rank::Exempt).
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, record: R) -> Result<Place, Refused<R>> {
         let (rank, bytes) = (record.rank(), record.bytes());
         let fits = match rank {
@@ -162,7 +164,7 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Moves the next record from the backlog into flight.
-    #[inline]
+    #[inline(always)]
     pub fn submit(&mut self) -> Option<Place> {
         match self.row.next_if_usual() {
             Some(at) => self.submit_at(at, Rank::Usual),
@@ -372,7 +374,7 @@ impl<R: Record> Outbox<R> {
         total.count < MOST && total.bytes.checked_add(bytes).is_some()
     }
 
-    #[inline]
+    #[inline(always)]
     fn insert(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
         self.books.push(rank, bytes);
         self.row.push(record, rank, bytes)
@@ -383,7 +385,7 @@ impl<R: Record> Outbox<R> {
         self.take_as(at, slot.rank, self.part_of(slot))
     }
 
-    #[inline]
+    #[inline(always)]
     fn take_as(&mut self, at: u32, rank: Rank, part: Part) -> Option<R> {
         self.books.remove(rank, part, self.row.slot(at)?.bytes);
         if self.is_empty() && self.row.is_large() {
@@ -404,7 +406,7 @@ impl<R: Record> Outbox<R> {
         self.submit_at(at, self.row.slot(at)?.rank)
     }
 
-    #[inline]
+    #[inline(always)]
     fn submit_at(&mut self, at: u32, rank: Rank) -> Option<Place> {
         let slot = self.row.pass(at, rank, Part::Backlog)?;
         let (order, bytes, before) = (slot.order, slot.bytes, self.gone_out);
@@ -418,7 +420,7 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Accepts a record if it has this rank and directly follows the last accepted one. Returns whether it did.
-    #[inline]
+    #[inline(always)]
     fn accept_next(&mut self, place: Place, rank: Rank, deadline: Option<Instant>) -> bool {
         let (at, order) = (self.row.first_of(rank, Part::InFlight), self.accepted);
         let is_next = order < self.submitted

@@ -88,7 +88,7 @@ impl<R> Row<R> {
     }
 
     /// There must be less than [`MOST`] records.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
         if self.free == NONE {
             self.grow();
@@ -122,7 +122,7 @@ impl<R> Row<R> {
     }
 
     /// Removes a record, which must have this rank and part.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take(&mut self, at: u32, rank: Rank, part: Part) -> Option<R> {
         let slots = self.slots.as_mut_slice();
         let slot = slots.get_mut(at as usize)?;
@@ -254,7 +254,7 @@ impl<R> Slot<R> {
 
 impl List {
     /// Appends a record, and returns the one before it.
-    #[inline]
+    #[inline(always)]
     fn push(&mut self, at: u32) -> u32 {
         for first in self.first.iter_mut().rev() {
             if *first != NONE {
