@@ -135,6 +135,10 @@ impl Outbound {
         record.is_some_and(|record| record.submitted_at.is_none())
     }
 
+    pub(super) fn is_in_backlog(&self, id: &MessageId) -> bool {
+        self.place_of(id).and_then(|place| self.outbox.part(place)) == Some(Part::Backlog)
+    }
+
     /// Returns whether a notify has left, and may be sent again: only a native app recognises a repeat, by its number.
     pub(super) fn needs_repeat(&self, cx: &Context, notify: &MessageId) -> bool {
         cx.session.native().is_some() && !self.holds(notify)
@@ -150,8 +154,7 @@ impl Outbound {
 
     /// Keeps a message from being sent or replayed. Returns `true` if it was never submitted.
     pub(super) fn cancel(&mut self, id: &MessageId) -> bool {
-        let part = self.place_of(id).and_then(|place| self.outbox.part(place));
-        if part == Some(Part::Backlog) || self.is_unsent(id) {
+        if self.is_in_backlog(id) || self.is_unsent(id) {
             return self
                 .remove(id)
                 .is_some_and(|record| record.submitted_at.is_none());

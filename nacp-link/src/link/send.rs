@@ -171,9 +171,11 @@ impl Link {
         out.touch(self.cx.key);
     }
 
-    /// Removes a request and its waiter if it was never transmitted. Returns whether it did.
+    /// Removes a request and its waiter if it was never submitted. Returns whether it did.
+    ///
+    /// A signal that waits at a gateway's route stays, as if it had left: its job may run on after the caller's timeout.
     pub(crate) fn withdraw(&mut self, id: &MessageId, out: &mut Out) -> bool {
-        let is_unsent = self.outbound.is_unsent(id);
+        let is_unsent = self.outbound.is_unsent(id) && self.outbound.is_in_backlog(id);
         if is_unsent {
             self.abandon(id, out);
         }

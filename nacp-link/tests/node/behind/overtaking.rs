@@ -77,13 +77,14 @@ fn the_ack_timeout_of_a_signal_starts_when_it_leaves() {
 }
 
 #[test]
-fn a_waiting_signal_can_be_withdrawn() {
+fn a_waiting_signal_can_be_abandoned_but_not_withdrawn() {
     let (mut world, gateway, job) = with_job();
     let mark = world.mark();
     let (_, first) = send(&mut world, &job, input("m1"));
-    send(&mut world, &job, input("m2"));
+    let (_, second) = send(&mut world, &job, input("m2"));
     let now = world.now();
-    assert!(world.node(0).withdraw(now, &app("z"), &first));
+    world.node(0).abandon(now, &app("z"), &first);
+    assert!(!world.node(0).withdraw(now, &app("z"), &second));
     say(&mut world, &gateway, "z", ack(job));
     assert_eq!(gateway.heard_since(&world, mark), ["signal m2"]);
 }
