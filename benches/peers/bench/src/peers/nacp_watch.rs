@@ -3,37 +3,14 @@
 use std::net::SocketAddr;
 
 use ::nacp::{
-    Builder, HandlerError, JobContext,
+    HandlerError,
     service::{Client, Watch},
-    stream::watched,
 };
 use anyhow::Result;
 use bytes::Bytes;
-use tokio::sync::watch::{Receiver, Sender};
 
 use super::nacp::{SERVER, client};
 use super::watching::{WatchPeer, Watcher};
-
-/// Adds the handlers that watch and set a value.
-pub fn with_value(server: Builder) -> Builder {
-    let value = Sender::new(Bytes::new());
-    server
-        .job("value", watched((value.clone(), subscribe)))
-        .ability("set", (value, set))
-}
-
-async fn subscribe(
-    value: Sender<Bytes>,
-    _: JobContext,
-    (): (),
-) -> Result<Receiver<Bytes>, HandlerError> {
-    Ok(value.subscribe())
-}
-
-async fn set(value: Sender<Bytes>, new: Bytes) -> Result<(), HandlerError> {
-    value.send_replace(new);
-    Ok(())
-}
 
 impl WatchPeer for Client {
     type Watcher = Watch<Bytes, HandlerError>;
