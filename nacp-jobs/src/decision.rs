@@ -2,7 +2,7 @@
 //!
 //! An [`Ending`] says how a request has ended, and an [`Intent`] what it was for. [`decide`] maps the two to a [`Decision`], and
 //! `decision.table` lists its results. The caller, the dispatcher, the holder and the watcher carry decisions out. They add only
-//! their limits: deadlines, the number of retries and attempts, and whether anybody still waits.
+//! their limits: deadlines, the number of retries and attempts, and whether the job's handle has been dropped.
 //!
 //! The hub and the spool have retry policies of their own.
 

@@ -46,7 +46,7 @@ impl Caller {
 
 impl Call {
     /// Handles the response with which a worker returns the call: notes whether that worker may still run the job, and its refusal.
-    pub(super) fn leave_worker(&mut self, note: Note, response: &Response) {
+    pub(super) fn handle_returned(&mut self, note: Note, response: &Response) {
         if note != Note::Unavailable {
             self.reach_worker();
         } else if let Some(stored) = self.acceptance.take().filter(|it| it.is_stored) {

@@ -81,7 +81,7 @@ impl Call {
         }
     }
 
-    /// Call it if another request follows, whose progress updates are numbered anew.
+    /// Call it if another request follows, whose progress updates are numbered from 0 again.
     pub(super) fn note_progress_gap(&mut self, settlement: &Settlement, ending: Ending) {
         let has_all = matches!(settlement, Settlement::Answered(it) if it.missed == Some(0));
         if !has_all && ending.started != Started::No {

@@ -116,7 +116,7 @@ impl Caller {
                 call.submission.retry_delay
             }
         };
-        // Nobody waits for the job, so its caller does no more for it (specification, 15.3.13).
+        // A released job is not resubmitted to a named worker, unless it is aborted (specification, 15.3.13).
         if call.handle >= Handle::Released && !call.is_dispatched() && call.abort.is_none() {
             let reason = settlement.undelivered().unwrap_or(Undelivered::Discarded);
             return self.finish(io, id, Outcome::Unanswered(reason));
@@ -160,7 +160,7 @@ impl Caller {
         };
         call.note_progress_gap(settlement, ending);
         if let Settlement::Answered(answered) = settlement {
-            call.leave_worker(note, &answered.response);
+            call.handle_returned(note, &answered.response);
         } else {
             call.leave_run_behind(ending);
         }

@@ -40,7 +40,7 @@ impl Driver {
 impl Ticked for Driver {
     fn tick(self: Arc<Self>) -> bool {
         let _runtime = self.scheduler.enter_context();
-        // Whoever has the lock may be about to send, and otherwise a later tick does.
+        // The holder of the lock may be about to send, and otherwise a later tick does.
         let Some(state) = self.state.try_lock() else {
             return true;
         };

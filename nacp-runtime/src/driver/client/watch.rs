@@ -48,7 +48,7 @@ impl<T, E> Watch<T, E> {
     }
 
     /// Reopens the watch after any error of the server, with the usual backoff of up to 5 s: a refused token, a failure of the
-    /// method, or an abort. Use it where nobody would restart the program, as on a device.
+    /// method, or an abort. Use it in a program that runs unattended, as on a device.
     ///
     /// [`recv`](Self::recv) does not return such an error. The first of a series is logged as a warning. An error that is
     /// [permanent](HandlerError::permanent) still ends the watch, as does its [`timeout`](Self::timeout).
