@@ -33,6 +33,8 @@ pub(crate) enum Kind {
     Subscription,
     /// One stream of a watch. It is decided as a [`Stream`](Self::Stream) first, and as this once that has finished.
     Watch,
+    /// The same for a watch that has had a value.
+    EstablishedWatch,
     /// The same for a watch that keeps trying after errors.
     PersistentWatch,
 }
@@ -57,7 +59,7 @@ pub(crate) enum Repeat {
     Idempotent,
     /// It would find the job by its key, at the same worker.
     Keyed,
-    /// This request already follows another, which may have started the keyed job or has given the watch a value.
+    /// This request already follows another, which may have started the keyed job.
     Resubmitted,
 }
 
@@ -93,7 +95,9 @@ pub(crate) fn decide(intent: Intent, ending: Ending) -> Decision {
         Kind::Call => hold(intent, ending).unwrap_or(Decision::Finish),
         Kind::Job | Kind::Stream => hold(intent, ending).unwrap_or_else(|| job(intent, ending)),
         Kind::Subscription => subscription(ending.cause),
-        Kind::Watch | Kind::PersistentWatch => watch(intent, ending.cause),
+        Kind::Watch | Kind::EstablishedWatch | Kind::PersistentWatch => {
+            watch(intent.kind, ending.cause)
+        }
     }
 }
 
@@ -123,7 +127,7 @@ fn job(intent: Intent, ending: Ending) -> Decision {
         Cause::Absent | Cause::SessionLost => lost_job(intent, ending, Delay::None),
         Cause::Evicted => lost_job(intent, ending, Delay::Eviction),
         Cause::Unavailable | Cause::Recalled => refused_job(intent, ending),
-        Cause::Curable if intent.has_key() => Decision::Resend(Delay::None),
+        Cause::WrongForm if intent.has_key() => Decision::Resend(Delay::None),
         _ if intent.is_aborted => Decision::Finish,
         Cause::Declined | Cause::NotFound | Cause::Expired if is_dispatched => Decision::Move,
         Cause::Failed => Decision::Resend(Delay::Retry),
@@ -141,7 +145,8 @@ fn job(intent: Intent, ending: Ending) -> Decision {
         | Cause::Refused
         | Cause::Permanent
         | Cause::Aborted
-        | Cause::Curable => Decision::Finish,
+        | Cause::WrongForm
+        | Cause::StaleHeaders => Decision::Finish,
     }
 }
 
@@ -181,8 +186,8 @@ const fn subscription(cause: Cause) -> Decision {
     }
 }
 
-fn watch(intent: Intent, cause: Cause) -> Decision {
-    let is_persistent = intent.kind == Kind::PersistentWatch;
+fn watch(kind: Kind, cause: Cause) -> Decision {
+    let is_persistent = kind == Kind::PersistentWatch;
     let reopens = match cause {
         Cause::Absent
         | Cause::SessionLost
@@ -194,13 +199,17 @@ fn watch(intent: Intent, cause: Cause) -> Decision {
         | Cause::Recalled
         | Cause::LimitReached
         | Cause::AnswerLost
-        | Cause::Curable => true,
+        | Cause::StaleHeaders => true,
         // At first a missing method is a mistake. Later it is a server that was rolled back, or has yet to add its handlers.
-        Cause::NotFound => is_persistent || intent.repeat == Repeat::Resubmitted,
+        Cause::NotFound => kind != Kind::Watch,
         Cause::Declined | Cause::Expired | Cause::Refused | Cause::Failed | Cause::Aborted => {
             is_persistent
         }
-        Cause::Timeout | Cause::Undeliverable | Cause::Succeeded | Cause::Permanent => false,
+        Cause::Timeout
+        | Cause::Undeliverable
+        | Cause::Succeeded
+        | Cause::Permanent
+        | Cause::WrongForm => false,
     };
     match reopens {
         true => Decision::Resend(Delay::Backoff),

@@ -74,6 +74,11 @@ impl Watcher {
         self.intent.kind = Kind::PersistentWatch;
     }
 
+    /// Returns whether [`keep_trying`](Self::keep_trying) has been called.
+    pub const fn keeps_trying(&self) -> bool {
+        matches!(self.intent.kind, Kind::PersistentWatch)
+    }
+
     /// Returns whether the present attempt has delivered a value, and its server is online and sending.
     pub fn is_connected(&self) -> bool {
         self.attempt.has_value && self.attempt.state == JobState::Runs
@@ -91,7 +96,9 @@ impl Watcher {
     /// Reports that an item has arrived.
     pub const fn handle_value(&mut self) {
         self.attempt.has_value = true;
-        self.intent.repeat = Repeat::Resubmitted;
+        if !self.keeps_trying() {
+            self.intent.kind = Kind::EstablishedWatch;
+        }
     }
 
     /// Reports how the attempt has ended. Returns when the next one begins, or `None` if the watch ends with this outcome.
@@ -104,7 +111,7 @@ impl Watcher {
             && decide(self.intent, ending) == Decision::Finish
             && self.had_stale_headers();
         if self.has_renewed {
-            ending.cause = Cause::Curable;
+            ending.cause = Cause::StaleHeaders;
         }
         (decide(self.intent, ending) != Decision::Finish).then(|| self.postpone(now))
     }

@@ -76,9 +76,14 @@ impl Call {
             }
             return;
         }
-        if ending.cause == Cause::Timeout && self.only_follows() {
+        if self.is_abandoned_by(ending) {
             io.abandon_job(self.worker(), request);
         }
+    }
+
+    /// Returns whether the worker is notified that nobody waits for the request any more.
+    fn is_abandoned_by(&self, ending: Ending) -> bool {
+        ending.cause == Cause::Timeout && self.only_follows()
     }
 
     /// Call it if another request follows, whose progress updates are numbered from 0 again.
@@ -170,11 +175,10 @@ impl Call {
 
     /// Notes that a dispatched request without a response may still run. Its worker cancels it only on dropping the link too.
     pub(super) fn leave_run_behind(&mut self, ending: Ending) {
-        let is_abandoned = ending.cause == Cause::Timeout && self.only_follows();
         if self.is_dispatched()
             && ending.started != Started::No
             && ending.cause != Cause::SessionLost
-            && !is_abandoned
+            && !self.is_abandoned_by(ending)
         {
             self.leave_behind(self.worker().clone());
         }

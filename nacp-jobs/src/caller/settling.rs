@@ -37,7 +37,7 @@ impl Caller {
                 return self.finish(io, id, Outcome::local_error(error));
             }
             if call.needs_other_form(io, response, ending) {
-                ending.cause = Cause::Curable;
+                ending.cause = Cause::WrongForm;
             }
         }
         call.choose_next_form(&settlement);

@@ -67,9 +67,10 @@ pub(crate) enum Cause {
     /// The handler has failed, and says that no retry can succeed.
     Permanent,
     Aborted,
-    /// An error that the sender knows how to avoid: without a mark that the worker does not know, with one that carries an abort
-    /// to a job that has failed, or with a watch's new headers.
-    Curable,
+    /// A keyed job's request has a mark that the worker does not know, or lacks the one that carries an abort to a failed job.
+    WrongForm,
+    /// A watch's request has waited so long that a token in its headers may have expired.
+    StaleHeaders,
 }
 
 impl Ending {

@@ -34,7 +34,8 @@ const ENDINGS: &[(Cause, &[Started])] = {
         (Cause::Failed, &[Yes]),
         (Cause::Permanent, &[Yes]),
         (Cause::Aborted, &[Maybe, Yes]),
-        (Cause::Curable, &[Maybe]),
+        (Cause::WrongForm, &[Maybe]),
+        (Cause::StaleHeaders, &[Maybe]),
     ]
 };
 
@@ -116,7 +117,11 @@ fn others() -> String {
         ("Call, Held", Kind::Call, Repeat::Unsafe),
         ("Subscription", Kind::Subscription, Repeat::Idempotent),
         ("Watch", Kind::Watch, Repeat::Idempotent),
-        ("Watch with value", Kind::Watch, Repeat::Resubmitted),
+        (
+            "EstablishedWatch",
+            Kind::EstablishedWatch,
+            Repeat::Idempotent,
+        ),
         ("PersistentWatch", Kind::PersistentWatch, Repeat::Idempotent),
     ];
     let columns = columns

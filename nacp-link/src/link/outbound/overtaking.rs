@@ -27,34 +27,41 @@ pub(super) struct WaitingSignal {
 }
 
 impl Outbound {
-    /// Passes over the next record of the backlog if it is a signal that must wait. Returns whether it did.
-    pub(super) fn defer_signal(&mut self, cx: &Context, peer: &mut Peer, out: &mut Out) -> bool {
-        let next = self
-            .outbox
-            .peek()
-            .filter(|it| is_relayed_signal(cx, it.record));
-        let Some(Body::Signal { parent_id, signal }) =
-            next.and_then(|it| Some(out::read(&it.record.encoded)?.body))
-        else {
-            return false;
+    /// Describes a record if it is a signal that must wait.
+    pub(super) fn waiting_signal(
+        &self,
+        cx: &Context,
+        place: Place,
+        record: &Record,
+    ) -> Option<WaitingSignal> {
+        if !is_relayed_signal(cx, record) {
+            return None;
+        }
+        let Body::Signal { parent_id, signal } = out::read(&record.encoded)?.body else {
+            return None;
         };
         let is_abort = signal == Signal::Abort;
         let follows_another = !is_abort && !self.waiting_signals.is_empty();
-        if !self.holds(&parent_id) && !follows_another {
-            return false;
-        }
-        if let Some(place) = self.outbox.submit() {
-            self.waiting_signals.push_back(WaitingSignal {
-                place,
-                request: parent_id.clone(),
-                is_abort,
-            });
-        }
-        if is_abort {
+        (self.holds(&parent_id) || follows_another).then_some(WaitingSignal {
+            place,
+            request: parent_id,
+            is_abort,
+        })
+    }
+
+    pub(super) fn defer_signal(
+        &mut self,
+        cx: &Context,
+        waiting: WaitingSignal,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) {
+        if waiting.is_abort {
             // The copy has an id of its own, or the app would take the record for its duplicate.
+            let (parent_id, signal) = (waiting.request.clone(), Signal::Abort);
             peer.send_bulk(&cx.app, Body::Signal { parent_id, signal }, out);
         }
-        true
+        self.waiting_signals.push_back(waiting);
     }
 
     /// Returns a waiting signal that may leave, with its index: the oldest, or an abort.

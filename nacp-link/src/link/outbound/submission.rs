@@ -80,9 +80,11 @@ impl Outbound {
             if !self.has_room_at(cx, peer, bytes) {
                 return Ok(Submission::NoRoom);
             }
-            if !self.defer_signal(cx, peer, out) {
-                self.outbox.submit();
-                self.hand_over(cx, place, encoded, peer, out);
+            let waiting = self.waiting_signal(cx, place, next.record);
+            self.outbox.submit();
+            match waiting {
+                Some(signal) => self.defer_signal(cx, signal, peer, out),
+                None => self.hand_over(cx, place, encoded, peer, out),
             }
             return Ok(Submission::Progress);
         }

@@ -36,7 +36,6 @@ pub(super) fn spawn(
     }
     let follower = Follower {
         job,
-        keeps_trying,
         has_warned: false,
         slot,
         watcher,
@@ -49,7 +48,6 @@ pub(super) fn spawn(
 
 struct Follower {
     job: OutgoingJob,
-    keeps_trying: bool,
     /// Whether an error of the server has been logged as a warning since the last value.
     has_warned: bool,
     slot: Arc<dyn AnySlot>,
@@ -183,7 +181,7 @@ impl Follower {
                 tracing::warn!(watch, "cannot open a watch: the header function failed")
             }
             (StreamError::Job(failure), true)
-                if self.keeps_trying
+                if self.watcher.keeps_trying()
                     && !self.has_warned
                     && failure.rejection().is_some_and(|it| !it.is_unavailable()) =>
             {
