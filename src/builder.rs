@@ -85,6 +85,9 @@ pub enum StartError {
     /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
+    /// [`Builder::isolate_users`] cannot hold with the other settings.
+    #[error("cannot isolate users: {0}")]
+    Isolation(nacp_jobs::IsolationError),
 }
 
 /// Configures and starts an [`NApp`]. Invalid settings are reported by [`start`](Self::start).
@@ -137,6 +140,7 @@ pub struct Builder {
     policy: Option<Arc<dyn RegisterPolicy>>,
     pub(crate) admission_policy: Option<nacp_runtime::AdmissionPolicy>,
     admits_everybody: bool,
+    pub(crate) isolates_users: bool,
     reconnect: Reconnect,
     auth: Option<Payload>,
     auth_with: Option<Supplier<Payload>>,
@@ -183,6 +187,7 @@ impl Builder {
             policy: None,
             admission_policy: None,
             admits_everybody: false,
+            isolates_users: false,
             reconnect: Reconnect::default(),
             auth: None,
             auth_with: None,
@@ -539,6 +544,14 @@ impl Builder {
                 return Err(StartError::OpenHub { address });
             }
         }
+        let mut endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
+        if self.isolates_users {
+            endpoint
+                .isolate_users(self.hub.is_some())
+                .map_err(StartError::Isolation)?;
+        } else if has_policy && endpoint.node().config().permissions().is_none() {
+            tracing::warn!(app = %owner, "every admitted app can list, read and abort the others' jobs: call `isolate_users`, or set `rights`");
+        }
         let mut options = nacp_runtime::Options::new(transport, &listeners);
         options.middleware = self.middleware;
         options.policy = self.policy;
@@ -553,11 +566,7 @@ impl Builder {
         options.form = self.form;
         options.stream_capacity = self.stream_capacity;
         options.guard = Some(Box::new(name));
-        let driver = Driver::start(
-            Endpoint::new(node, self.jobs, now(), wall_clock()),
-            handlers,
-            options,
-        );
+        let driver = Driver::start(endpoint, handlers, options);
         let napp = NApp::new(Arc::clone(&driver));
         if let Some(on_start) = self.on_start {
             on_start(&napp);

@@ -92,6 +92,15 @@ macro_rules! common {
                 self.invocation.request_id()
             }
 
+            /// Returns the user whose request this is, if the app [isolates its users](crate::Builder::isolate_users). A stored job
+            /// keeps its user across restarts.
+            ///
+            /// It is `None` for a job that a hub has assigned or that was stored without isolation, and for a call whose link was
+            /// dropped as it arrived.
+            pub fn user(&self) -> Option<crate::auth::UserId> {
+                self.invocation.user()
+            }
+
             /// Returns the request's headers.
             pub fn headers(&self) -> &Headers {
                 self.invocation.headers()

@@ -33,6 +33,7 @@ impl Builder {
     ///         Some((user, left)) => Admission::admit().principal(&user.0).expires_in(left).value(user),
     ///         None => Admission::refuse(),
     ///     })
+    ///     .isolate_users()
     ///     .ability("whoami", async |ctx: AbilityContext, (): ()| {
     ///         Ok::<_, HandlerError>(ctx.extension::<User>().map(|user| user.0))
     ///     });
@@ -47,6 +48,35 @@ impl Builder {
     {
         self.admission_policy = Some(AdmissionPolicy::new(policy));
         self
+    }
+
+    /// Makes jobs, streams, watches and idempotency keys belong to their [user](crate::auth::UserId), whichever app id it has.
+    ///
+    /// The user is the admission's [principal](Admission::principal). Without one it is the app id, which the policy must then verify.
+    /// Users may call every handler, unless [`rights`](Self::rights) restrict that, and they see and control only their own jobs. Bus
+    /// events, offers, a hub's attempts and `NApp.links` need an explicit right. Rights name the principal `ann` as `user:ann`.
+    ///
+    /// [`start`](Self::start) fails without a policy, on a hub or a gateway, and if the rights let every user control all jobs.
+    #[doc(alias("tenant", "multi_user"))]
+    pub const fn isolate_users(mut self) -> Self {
+        self.isolates_users = true;
+        self
+    }
+}
+
+/// # Changing the user
+impl NApp {
+    /// Reconnects to every app that this one has dialled, with the credential that [`auth_with`](Builder::auth_with) or
+    /// [`http_headers_with`](crate::Connect::http_headers_with) returns now. Call it after each login and logout.
+    ///
+    /// At a server that [isolates its users](Builder::isolate_users), everything resumes if the user is the same. Otherwise the earlier
+    /// requests, watches and subscriptions fail with [`UserChanged`](crate::Undelivered::UserChanged). Later ones wait for the new
+    /// connection, and fail in the same way if this is called again first. Any other server receives all of them as the new user.
+    ///
+    /// Only [`forever`](crate::Connect::forever) keeps dialling after a refusal. A connection that is not redialled is just closed.
+    #[doc(alias("login", "logout"))]
+    pub fn reauthenticate(&self) {
+        self.driver().reauthenticate();
     }
 }
 
@@ -64,7 +94,7 @@ impl NApp {
     /// # Cancel safety
     ///
     /// Dropping the future leaves the remaining connections unchecked.
-    #[doc(alias("revoke", "reauthenticate"))]
+    #[doc(alias = "revoke")]
     pub async fn revise_policy(&self) -> Vec<AppId> {
         self.driver().revise_policy().await
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Instant;
 
-use nacp_link::{Answer, Event, PolicyValue, RunningId, Token, Undelivered};
+use nacp_link::{Answer, Event, PolicyValue, RunningId, Token, Undelivered, UserId};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Signal, Text};
 
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
@@ -162,6 +162,8 @@ pub struct Start {
     pub mailbox: Mailbox,
     /// The value with which that caller was admitted. `None` for a restored job, and for a hub's.
     pub policy_value: Option<PolicyValue>,
+    /// The user whose job it is, under isolation. `None` for a hub's job.
+    pub user: Option<UserId>,
     pub(crate) opening: Option<Box<Opening>>,
 }
 

@@ -3,6 +3,7 @@
 mod calling;
 mod holding;
 mod hub;
+pub(crate) mod isolation;
 mod lazy;
 mod reserved;
 mod routing;

@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use hashbrown::HashMap;
 use nacp_link::{
-    Answer, Event, Refused, Request, Settlement, StreamEnd, StreamId, Token, Undelivered,
+    Answer, Event, Login, Refused, Request, Settlement, StreamEnd, StreamId, Token, Undelivered,
 };
 use nacp_proto::{AppId, Text};
 
@@ -75,8 +75,9 @@ impl HolderInputs for Holder {
         request: &Request,
         token: Token,
         since: Instant,
+        login: Login,
     ) -> Result<bool, Refused> {
-        self.add_call(io, request, token, since)
+        self.add_call(io, request, token, since, login)
     }
 
     fn cancel_call(&mut self, io: &mut Io, token: Token) {
@@ -90,8 +91,9 @@ impl HolderInputs for Holder {
         pattern: &Text,
         waiter: Token,
         since: Instant,
+        login: Login,
     ) -> Result<StreamId, Refused> {
-        self.add_subscription(io, to, pattern, waiter, since)
+        self.add_subscription(io, to, pattern, waiter, since, login)
     }
 
     fn unsubscribe(&mut self, io: &mut Io, stream: StreamId) -> Option<StreamId> {

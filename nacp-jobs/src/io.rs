@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use hashbrown::HashMap;
 use nacp_link::{
     Answer, Event, LinkState, Node, Refused, Request, RunningId, Settlement, Token, Undelivered,
+    UserId,
 };
 use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text};
 
@@ -334,6 +335,9 @@ impl Io {
 
     /// Returns whether an app may be given work that it declares. `is_confined`: the user has chosen the workers.
     pub(crate) fn may_offer(&mut self, app: &AppId, name: &str, is_confined: bool) -> bool {
+        if self.node.isolates_users() {
+            return self.may_user_offer(app, name);
+        }
         let Some(rights) = self.node.config().permissions() else {
             return true;
         };
@@ -347,6 +351,21 @@ impl Io {
             );
         }
         ruling.unwrap_or(true)
+    }
+
+    /// A member of a gateway has no user until it is addressed, so its id stands for it.
+    fn may_user_offer(&mut self, app: &AppId, name: &str) -> bool {
+        let user = self
+            .node
+            .user_of(app)
+            .cloned()
+            .or_else(|| UserId::of_app(app));
+        let both = self.node.config().permissions().zip(user);
+        let ruling = both.and_then(|(rights, user)| rights.allow_offer(user.as_app_id(), name));
+        if ruling.is_none() && !std::mem::replace(&mut self.has_warned_of_offers, true) {
+            tracing::warn!(%app, name, "an app that isolates its users ignores workers without a permission: use `Allowed::offer`");
+        }
+        ruling == Some(true)
     }
 
     pub(crate) fn is_online(&self, app: &AppId) -> bool {

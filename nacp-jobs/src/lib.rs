@@ -43,6 +43,7 @@ pub use config::Config;
 pub use directory::{Directory, Member, MemberChange, MemberCursor};
 pub use effect::{Change, Effect, Outcome, Part, Start};
 pub use endpoint::Endpoint;
+pub use endpoint::isolation::IsolationError;
 pub use failure::{Failure, FailureClass};
 pub use history::{
     AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo,

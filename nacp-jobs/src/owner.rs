@@ -8,3 +8,4 @@ pub(crate) mod keyed;
 pub(crate) mod pool;
 pub(crate) mod readers;
 pub(crate) mod shares;
+pub(crate) mod users;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp_link::{Answer, Request};
+use nacp_link::{Answer, Login, Request};
 use nacp_proto::{AppId, RequestKind};
 
 use crate::failure;
@@ -32,6 +32,8 @@ pub struct Submission {
     pub awaits_start: bool,
     /// Whether a job without a key is aborted when it is released, without waiting for its worker to ask for that.
     pub aborts_on_drop: bool,
+    /// The node's login when the application made it. `None` stands for that at its submission.
+    pub login: Option<Login>,
     pub(crate) has_streams: bool,
 }
 
@@ -49,6 +51,7 @@ impl Submission {
             options: None,
             awaits_start: false,
             aborts_on_drop: false,
+            login: None,
             has_streams: false,
         }
     }

@@ -88,4 +88,8 @@ causes! {
     Expired = "expired",
     /// The app was admitted as another principal.
     PrincipalChanged = "principal-changed",
+    /// We closed the connection to present our current credential.
+    Reauthenticating = "reauthenticating",
+    /// The app has admitted us as another user.
+    UserChanged = "user-changed",
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use nacp_proto::{AppId, Decl};
 use thiserror::Error;
 
-use crate::{Rights, Wish};
+use crate::rights::allows_user;
+use crate::{Rights, UserId, Wish};
 
 pub(crate) use legacy::Legacy;
 
@@ -77,13 +78,15 @@ macro_rules! options {
             pub(crate) app_id: AppId,
             pub(crate) legacy: Legacy,
             memory_max: Option<u64>,
+            /// Set if the node isolates its users.
+            pub(crate) user_hash: Option<fn(&UserId) -> [u8; 16]>,
             $(pub(crate) $name: $type,)+
         }
 
         impl Config {
             /// The defaults of the specification, for the node named `app_id`.
             pub fn new(app_id: AppId) -> Self {
-                Self { app_id, legacy: Legacy::default(), memory_max: None, $($name: $default,)+ }
+                Self { app_id, legacy: Legacy::default(), memory_max: None, user_hash: None, $($name: $default,)+ }
             }
 
             /// Changes the node's name.
@@ -204,9 +207,16 @@ impl Config {
         self.overflow == OverflowPolicy::Strict
     }
 
-    /// Whether the rights let an app do this.
-    pub(crate) fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
-        let rights = self.rights.as_ref();
+    pub(crate) const fn isolates_users(&self) -> bool {
+        self.user_hash.is_some()
+    }
+
+    /// Returns whether the rights let an app do this or, under isolation, its user.
+    pub(crate) fn may(&self, app: &AppId, user: Option<&UserId>, wish: Wish<'_>) -> bool {
+        let rights = self.permissions();
+        if self.isolates_users() {
+            return user.is_some_and(|user| allows_user(rights, user, wish));
+        }
         rights.is_none_or(|rights| rights.allow(app, wish))
     }
 

@@ -26,6 +26,10 @@ pub enum DialError {
     /// This node terminated, or disconnected from the app.
     #[error("terminated")]
     Terminated,
+    /// This node has [reauthenticated](crate::Node::reauthenticate), or the app has named another user. Connect again at once, with a fresh
+    /// credential.
+    #[error("reauthenticating")]
+    Reauthenticating,
 }
 
 impl DialError {
@@ -37,6 +41,7 @@ impl DialError {
             Self::TransportClosed => "transport-closed",
             Self::Refused { why } => why,
             Self::Terminated => "terminated",
+            Self::Reauthenticating => "reauthenticating",
         }
     }
 }

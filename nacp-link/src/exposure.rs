@@ -30,7 +30,7 @@ fn is_internal(name: &str) -> bool {
 }
 
 /// Events of one request.
-fn is_of_request(name: &str) -> bool {
+pub(crate) fn is_of_request(name: &str) -> bool {
     let mut segments = name.split(':');
     matches!(
         (segments.next(), segments.next(), segments.next()),

@@ -41,7 +41,8 @@ impl Granted {
     }
 }
 
-/// One app's permissions in [`Grants`]. The name `*` matches every ability or job.
+/// One app's permissions in [`Grants`]. The name `*` matches every ability or job, but no [built-in](Wish::BuiltIn) of an
+/// app that isolates its users.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Allowed {
@@ -137,6 +138,11 @@ impl Allowed {
                 Wish::Run(job) => has(&self.runs, job),
                 Wish::Hear(pattern) => self.hears.iter().any(|known| covers(known, pattern)),
                 Wish::Steer(job) => has(&self.steers, job),
+                Wish::BuiltIn(name) => self
+                    .calls
+                    .iter()
+                    .chain(&self.runs)
+                    .any(|known| known == name),
             }
     }
 }

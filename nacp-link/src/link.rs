@@ -50,7 +50,7 @@ use crate::legacy_wire::LegacySession;
 use crate::out::Out;
 use crate::peer::Peer;
 use crate::timers::{Alarm, Timer};
-use crate::{Config, LinkInfo, LinkState, PeerId, Source};
+use crate::{Config, LinkInfo, LinkState, PeerId, Source, UserId};
 use calls::Calls;
 use context::Context;
 use inbound::Inbound;
@@ -113,6 +113,7 @@ impl Link {
             cx: Context {
                 key,
                 app,
+                user: None,
                 state: State::Connecting { grace },
                 session: Session::new(id),
                 memory: Memory::new(account, config.memory_reserve()),
@@ -268,6 +269,14 @@ impl Link {
 
     pub(crate) const fn app(&self) -> &AppId {
         &self.cx.app
+    }
+
+    pub(crate) const fn user(&self) -> Option<&UserId> {
+        self.cx.user.as_ref()
+    }
+
+    pub(crate) fn set_user(&mut self, user: Option<UserId>) {
+        self.cx.user = user;
     }
 
     pub(crate) const fn session(&self) -> &Session {

@@ -32,6 +32,7 @@ use slotmap::SlotMap;
 
 use crate::ids::LinkKey;
 use crate::link::{Due, LastHeartbeat, Link, Route, Stamp, Submission};
+use crate::login::Logins;
 use crate::out::Out;
 use crate::peer::{Ack, Peer, Stage, Submitter};
 use crate::report::Interest;
@@ -80,6 +81,7 @@ pub struct Node {
     /// `None` unless the policy sets terms.
     admitted: Option<Box<Admitted>>,
     dials: Dials,
+    logins: Logins,
     links: Links,
     gateways: Gateways,
     memory: Memory,
@@ -126,6 +128,7 @@ impl Node {
             admission: Admission::default(),
             admitted: None,
             dials: Dials::default(),
+            logins: Logins::default(),
             links: Links::default(),
             gateways: Gateways::default(),
             phase: Phase::Running,
@@ -218,7 +221,7 @@ impl Node {
 
     /// Returns whether the [permissions](Config::rights) allow the app this action.
     pub fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
-        self.config.may(app, wish)
+        self.config.may(app, self.user_of(app), wish)
     }
 
     /// Returns whether a policy authenticates registers.

@@ -146,6 +146,7 @@ struct Kept {
 pub(crate) struct Peer {
     id: PeerId,
     source: Source,
+    is_dialled: bool,
     /// What it makes us keep.
     account: Account,
     stage: Stage,
@@ -181,6 +182,7 @@ impl Peer {
         Self {
             id,
             source,
+            is_dialled: false,
             account,
             stage: Stage::New,
             sent: Accepted::default(),
@@ -212,6 +214,10 @@ impl Peer {
         self.source
     }
 
+    pub(crate) const fn is_dialled(&self) -> bool {
+        self.is_dialled
+    }
+
     pub(crate) const fn relay_window(&self) -> RelayWindow {
         self.relay_window
     }
@@ -239,6 +245,7 @@ impl Peer {
 
     /// The peer moves on. What has a limit in its new stage is given one; any other has none.
     pub(crate) fn enter(&mut self, stage: Stage, limit: Option<Instant>, out: &mut Out) -> Stage {
+        self.is_dialled |= matches!(stage, Stage::Dialled { .. });
         self.limit = limit;
         out.timers.clear(&mut self.alarm);
         out.timers.set(&mut self.alarm, limit);

@@ -2,12 +2,16 @@ use std::fmt;
 
 use nacp_proto::{AppId, RequestKind, Text};
 
+use crate::UserId;
+use crate::exposure::is_of_request;
 use crate::request::OPEN_STREAMS;
 
 /// Authorization: the permissions of admitted apps. Implemented for closures.
 ///
 /// It is called for each action while the node is locked, so it must return quickly and must not call the app. A denied
 /// action gets the response `forbidden`.
+///
+/// An app that isolates its users passes the [`UserId`] in place of each app id, also as a job's owner.
 #[doc(alias("authorization", "permissions"))]
 pub trait Rights: Send + Sync {
     /// Returns whether the app may perform the action.
@@ -144,6 +148,9 @@ pub enum Wish<'a> {
     /// Inspect and control other callers' jobs of this name.
     #[doc(alias = "control")]
     Steer(&'a str),
+    /// Use a built-in that reaches beyond the user's own requests: `NApp.links`, `NApp.members` or `NApp.attempt`. An app that isolates
+    /// its users asks this in place of `Call` and `Run`.
+    BuiltIn(&'a str),
 }
 
 impl<F: Fn(&AppId, Wish<'_>) -> bool + Send + Sync> Rights for F {
@@ -176,5 +183,19 @@ impl<'a> Wish<'a> {
             }
             RequestKind::Event => Some(Self::Run(target)),
         }
+    }
+}
+
+/// Decides for a node that isolates its users (specification, 20.2.2).
+pub(crate) fn allows_user(rights: Option<&dyn Rights>, user: &UserId, wish: Wish<'_>) -> bool {
+    let grants = |wish| rights.is_some_and(|rights| rights.allow(user.as_app_id(), wish));
+    match wish {
+        Wish::Call(name) | Wish::Run(name) if name.starts_with("NApp.") => {
+            grants(Wish::BuiltIn(name))
+        }
+        Wish::Call(_) | Wish::Run(_) => rights.is_none() || grants(wish),
+        // These carry the progress, signals and result of any user's request.
+        Wish::Hear(name) if is_of_request(name) => grants(wish) && grants(Wish::Steer("*")),
+        Wish::Hear(_) | Wish::Steer(_) | Wish::BuiltIn(_) => grants(wish),
     }
 }

@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use nacp_proto::Text;
 
+use crate::UserId;
+
 /// What a policy adds to an admission, for [`Node::handle_admitted`](crate::Node::handle_admitted).
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
@@ -16,6 +18,8 @@ pub struct Terms {
     pub expiry: Option<Instant>,
     /// What [`Node::policy_value`](crate::Node::policy_value) returns for the app's requests.
     pub value: Option<PolicyValue>,
+    /// Set by a node that isolates its users.
+    pub(crate) user: Option<UserId>,
 }
 
 impl Terms {

@@ -49,6 +49,8 @@ reasons! {
     AbortPending = "abort-pending",
     /// It was held for an app that did not come online in time, and has not started.
     Unreachable = "unreachable",
+    /// It was made for another user than the one as which the app now knows this node. It may have run as its own user.
+    UserChanged = "user-changed",
 }
 
 /// Why a send was not queued. Its token never settles.

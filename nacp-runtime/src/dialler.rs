@@ -29,6 +29,7 @@ pub(crate) struct Dialler {
     reconnectors: HashMap<AppId, Reconnector>,
     /// Those of `forever()` whose app has not revealed its name yet.
     unnamed: Vec<Reconnector>,
+    reauthentications: u64,
 }
 
 /// The task that keeps one dialled app online. Dropping this stops it.
@@ -73,6 +74,16 @@ impl Dialler {
         let dial = node.connect(now, app, auth, Some(token))?;
         self.dials.insert(dial, Arc::downgrade(attempt));
         Some(dial)
+    }
+
+    pub(crate) fn reauthenticate(&mut self, now: Instant, node: &mut Node) {
+        self.reauthentications += 1;
+        node.reauthenticate(now);
+    }
+
+    /// Returns a number that must not change between fetching a credential and starting its attempt.
+    pub(crate) const fn reauthentications(&self) -> u64 {
+        self.reauthentications
     }
 
     pub(crate) fn attempt(&self, dial: DialId) -> Option<Arc<Attempt>> {

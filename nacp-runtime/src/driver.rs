@@ -23,6 +23,7 @@ mod handlers;
 mod hub;
 mod inspect;
 mod invocation;
+mod login;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod middleware;
@@ -38,7 +39,7 @@ mod subscribe;
 mod timer;
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Instant;
 
@@ -106,8 +107,10 @@ pub struct Driver {
     flush: Notify,
     backstop: Backstop,
     members_changed: Notify,
-    /// Notified when the network changes.
+    /// Notified when the network or the credentials change, which ends every wait between two attempts.
     network: Notify,
+    /// A copy of the node's login, so that making a request needs no lock.
+    login: AtomicU64,
     /// Whether any kind of shutdown has begun.
     is_draining: AtomicBool,
     /// Notified when a shutdown begins, and after every input while the app drains.
@@ -181,6 +184,7 @@ impl Driver {
         let driver = Arc::new(Self {
             app: endpoint.node().app_id().clone(),
             instance: endpoint.node().instance(),
+            login: AtomicU64::new(endpoint.node().login().0),
             state: Mutex::new(State {
                 endpoint,
                 connections: Connections::default(),

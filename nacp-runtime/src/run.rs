@@ -9,7 +9,7 @@ use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
-use nacp_link::{Answer, PolicyValue, Requested, RunningId, Undelivered};
+use nacp_link::{Answer, PolicyValue, Requested, RunningId, Undelivered, UserId};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
 use crate::clock::now;
@@ -90,12 +90,13 @@ pub(crate) struct Input {
     pub(crate) middleware: Option<Box<MiddlewareState>>,
 }
 
-/// Kept apart, since most runs have no middleware, and no value from a policy.
+/// Kept apart, since most runs have no middleware, and no value or user from a policy.
 #[derive(Debug, Default)]
 pub(crate) struct MiddlewareState {
     /// What middleware has attached, the newest last.
     pub(crate) extensions: Vec<Arc<dyn Any + Send + Sync>>,
     pub(crate) policy_value: Option<PolicyValue>,
+    pub(crate) user: Option<UserId>,
     /// Set once middleware has started a handler with streams. It is a failure until the handler returns.
     pub(crate) stream_outcome: Option<Answer>,
     pub(crate) cancelled: Vec<Pass>,
@@ -167,7 +168,14 @@ impl Run {
         if let Some(value) = &start.policy_value {
             run.attach(value);
         }
+        if let Some(user) = start.user {
+            run.set_user(user);
+        }
         (Arc::new(run), start.argument)
+    }
+
+    pub(crate) fn set_user(&self, user: UserId) {
+        self.input.lock().middleware().user = Some(user);
     }
 
     pub(crate) fn attach(&self, value: &PolicyValue) {

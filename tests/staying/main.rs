@@ -11,3 +11,4 @@ mod holding;
 mod refusals;
 mod silence;
 mod tokens;
+mod users;

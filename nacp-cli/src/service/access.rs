@@ -92,7 +92,7 @@ impl Rights for Access {
                     apps.grants(app, |entry| &entry.control, "*")
                         || apps.grants(app, |entry| &entry.watch, "*")
                 }
-                _ => false,
+                Wish::BuiltIn(_) | _ => false,
             }
     }
 

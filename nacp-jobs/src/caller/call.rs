@@ -118,7 +118,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) fn new(io: &Io, submission: Submission, routing: Routing) -> Self {
+    pub(super) fn new(io: &Io, mut submission: Submission, routing: Routing) -> Self {
+        submission.login.get_or_insert(io.node.login());
         let request = &submission.request;
         Self {
             state: State::Unassigned,
@@ -193,6 +194,9 @@ impl Call {
 
     /// Hands the next request to the node.
     pub(super) fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
+        if let Some(login) = self.submission.login {
+            io.node.check_login(login, self.worker())?;
+        }
         let mut request = Request {
             limit: self
                 .deadlines

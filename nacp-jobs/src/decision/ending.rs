@@ -43,7 +43,7 @@ pub(crate) enum Cause {
     Unreachable,
     SendFailed,
     Poisoned,
-    /// It is too large, this app has terminated, or the like.
+    /// It is too large, this app has terminated or is now another user, or the like.
     Undeliverable,
 
     Succeeded,
@@ -146,6 +146,7 @@ impl Cause {
             | Undelivered::TooLarge
             | Undelivered::Discarded
             | Undelivered::AbortPending
+            | Undelivered::UserChanged
             | _ => Self::Undeliverable,
         }
     }

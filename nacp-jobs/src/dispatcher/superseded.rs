@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use nacp_link::Settlement;
+use nacp_link::{Login, Settlement};
 use nacp_proto::AppId;
 
 use crate::ids::JobKey;
@@ -17,8 +17,16 @@ const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Superseded {
-    runs: BTreeMap<AppId, BTreeMap<JobKey, (u64, Option<Outstanding>)>>,
+    runs: BTreeMap<AppId, BTreeMap<JobKey, Run>>,
     by_age: BTreeMap<u64, (AppId, JobKey)>,
+}
+
+#[derive(Debug)]
+struct Run {
+    age: u64,
+    /// For another user, the key would name another job.
+    login: Login,
+    request: Option<Outstanding>,
 }
 
 impl Superseded {
@@ -29,10 +37,14 @@ impl Superseded {
             is_reachable.then(|| send(io, worker, &key)).flatten(),
         );
         self.by_age.insert(age, (worker.clone(), key.clone()));
-        self.runs
-            .entry(worker.clone())
-            .or_default()
-            .insert(key, (age, request));
+        self.runs.entry(worker.clone()).or_default().insert(
+            key,
+            Run {
+                age,
+                login: io.node.login(),
+                request,
+            },
+        );
         if self.by_age.len() > CAPACITY
             && let Some((_, (worker, key))) = self.by_age.pop_first()
         {
@@ -50,7 +62,7 @@ impl Superseded {
         let Some(runs) = self.runs.get_mut(worker) else {
             return;
         };
-        if let Some((age, request)) = runs.remove(key) {
+        if let Some(Run { age, request, .. }) = runs.remove(key) {
             self.by_age.remove(&age);
             request.inspect(|request| io.abandon(worker, request));
         }
@@ -63,8 +75,8 @@ impl Superseded {
         let Some(runs) = self.runs.get_mut(worker) else {
             return;
         };
-        for (key, (_, request)) in runs.iter_mut() {
-            if request.is_none() {
+        for (key, Run { login, request, .. }) in runs.iter_mut() {
+            if request.is_none() && io.node.check_login(*login, worker).is_ok() {
                 *request = send(io, worker, key);
             }
         }
@@ -80,7 +92,9 @@ impl Superseded {
         if settlement.undelivered().is_none() {
             return self.remove(io, worker, key);
         }
-        if let Some((_, request)) = self.runs.get_mut(worker).and_then(|runs| runs.get_mut(key)) {
+        if let Some(Run { request, .. }) =
+            self.runs.get_mut(worker).and_then(|runs| runs.get_mut(key))
+        {
             *request = None;
             io.wake_after(RETRY, Timer::Supersede(worker.clone()));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use nacp_link::{Refused, Request, StreamId, Token, Undelivered};
+use nacp_link::{Login, Refused, Request, StreamId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
 
 use super::Endpoint;
@@ -118,8 +118,26 @@ impl Endpoint {
         request: &Request,
         token: Token,
     ) -> Result<Option<MessageId>, Refused> {
+        self.request_as(now, since, self.io.node.login(), request, token)
+    }
+
+    /// As [`request`](Self::request), for a call that the application has made during this [login](nacp_link::Node::login).
+    ///
+    /// # Errors
+    ///
+    /// Also [`Undelivered::UserChanged`].
+    #[inline]
+    pub fn request_as(
+        &mut self,
+        now: Instant,
+        since: Instant,
+        login: Login,
+        request: &Request,
+        token: Token,
+    ) -> Result<Option<MessageId>, Refused> {
+        self.io.node.check_login(login, &request.to)?;
         if self.holder.is_some()
-            && let Some(held) = self.request_under_hold(now, since, request, token)
+            && let Some(held) = self.request_under_hold(now, since, login, request, token)
         {
             return held.map(|()| None);
         }
@@ -148,9 +166,27 @@ impl Endpoint {
         pattern: &Text,
         token: Token,
     ) -> Result<StreamId, Refused> {
+        self.subscribe_as(now, since, self.io.node.login(), to, pattern, token)
+    }
+
+    /// As [`subscribe`](Self::subscribe), for a subscription that the application has made during this [login](nacp_link::Node::login).
+    ///
+    /// # Errors
+    ///
+    /// Also [`Undelivered::UserChanged`].
+    pub fn subscribe_as(
+        &mut self,
+        now: Instant,
+        since: Instant,
+        login: Login,
+        to: &AppId,
+        pattern: &Text,
+        token: Token,
+    ) -> Result<StreamId, Refused> {
+        self.io.node.check_login(login, to)?;
         self.touch(now);
         match following(&mut self.holder, &self.io, to) {
-            Some(holder) => holder.subscribe(&mut self.io, to, pattern, token, since),
+            Some(holder) => holder.subscribe(&mut self.io, to, pattern, token, since, login),
             None => self.io.node.subscribe(now, to, pattern, token),
         }
     }
@@ -182,13 +218,14 @@ impl Endpoint {
         &mut self,
         now: Instant,
         since: Instant,
+        login: Login,
         request: &Request,
         token: Token,
     ) -> Option<Result<(), Refused>> {
         let holder = following(&mut self.holder, &self.io, &request.to)
             .filter(|_| request.kind == RequestKind::Ability)?;
         self.io.now = self.io.now.max(now);
-        let called = holder.call(&mut self.io, request, token, since);
+        let called = holder.call(&mut self.io, request, token, since, login);
         Some(called.map(|is_held| self.is_dirty |= is_held))
     }
 

@@ -184,10 +184,11 @@ impl Endpoint {
             return;
         }
         self.touch(now);
-        if self
-            .hub
-            .as_mut()
-            .is_some_and(|hub| hub.intercept(&mut self.io, &event))
+        if self.refuse_without_user(&event)
+            || self
+                .hub
+                .as_mut()
+                .is_some_and(|hub| hub.intercept(&mut self.io, &event))
         {
             return;
         }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_link::{Refused, Request, Settlement, StreamId, Token};
+use nacp_link::{Login, Refused, Request, Settlement, StreamId, Token};
 use nacp_proto::{AppId, MessageId, Text};
 
 use super::queues::Queues;
@@ -34,6 +34,7 @@ pub(super) enum Kind {
         /// The link forgets a request at its ACK.
         request: Request,
         id: Option<MessageId>,
+        login: Login,
     },
     /// The caller has the request, and says when it has returned.
     Job {
@@ -46,6 +47,7 @@ pub(super) enum Kind {
 #[derive(Debug)]
 pub(super) struct Subscription {
     pub(super) pattern: Text,
+    pub(super) login: Login,
     /// The driver's token, until the app has first responded.
     pub(super) waiter: Option<Token>,
     /// Its id on the present link.
@@ -129,7 +131,8 @@ impl Entry {
         token: Token,
     ) -> Result<(), Refused> {
         match &mut self.kind {
-            Kind::Call { request, id } => {
+            Kind::Call { request, id, login } => {
+                io.node.check_login(*login, &self.to)?;
                 if let Limit::Timeout(at) = self.terms.limit {
                     request.limit = Some(at.saturating_duration_since(io.now));
                 }
@@ -137,6 +140,7 @@ impl Entry {
             }
             Kind::Job { call, .. } => caller.map_or(Ok(()), |it| it.send_held(io, *call))?,
             Kind::Subscription(it) => {
+                io.node.check_login(it.login, &self.to)?;
                 it.linked = Some(io.node.subscribe(io.now, &self.to, &it.pattern, token)?);
             }
         }

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Instant;
 
-use nacp_link::{Event, Refused, Request, StreamId, Token};
+use nacp_link::{Event, Login, Refused, Request, StreamId, Token};
 use nacp_proto::{AppId, Text};
 
 use super::Holder;
@@ -33,6 +33,7 @@ pub(crate) trait HolderInputs: Debug + Send + Sync {
         request: &Request,
         token: Token,
         since: Instant,
+        login: Login,
     ) -> Result<bool, Refused>;
 
     fn cancel_call(&mut self, io: &mut Io, token: Token);
@@ -44,6 +45,7 @@ pub(crate) trait HolderInputs: Debug + Send + Sync {
         pattern: &Text,
         waiter: Token,
         since: Instant,
+        login: Login,
     ) -> Result<StreamId, Refused>;
 
     /// Stops renewing a subscription. Returns its id on the present link.

@@ -13,11 +13,12 @@ impl Holder {
         request: &Request,
         token: Token,
         since: Instant,
+        login: Login,
     ) -> Result<bool, Refused> {
         let (to, terms) = (&request.to, Terms::of(io, request, since));
         let id = self.send(io, to, terms, |io| io.node.request(io.now, request, token))?;
         let (is_held, request) = (id.is_none(), request.clone());
-        let entry = Entry::new(io, to, Kind::Call { request, id }, terms);
+        let entry = Entry::new(io, to, Kind::Call { request, id, login }, terms);
         self.insert(io, token, entry, is_held);
         Ok(is_held)
     }
@@ -55,6 +56,7 @@ impl Holder {
         pattern: &Text,
         waiter: Token,
         since: Instant,
+        login: Login,
     ) -> Result<StreamId, Refused> {
         let token = Io::internal(io.next_id());
         let terms = Terms {
@@ -67,6 +69,7 @@ impl Holder {
         })?;
         let subscription = Subscription {
             pattern: pattern.clone(),
+            login,
             waiter: Some(waiter),
             linked,
             has_gap: false,

@@ -1,8 +1,9 @@
-//! Who may start, watch and control a job (specification, 15.6).
+//! Who may start, watch and control a job (specification, 15.6 and 20.2).
 
 use nacp_link::{JobAccess, JobAction, Wish};
 use nacp_proto::{AppId, Text};
 
+use super::users;
 use crate::ids::JobKey;
 use crate::io::Io;
 
@@ -13,7 +14,19 @@ pub(crate) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
 }
 
 pub(crate) fn key_scope(io: &Io, app: &AppId, name: &str) -> Option<Text> {
-    io.node.config().permissions()?.key_scope(app, name)
+    user_scope(io, app).or_else(|| io.node.config().permissions()?.key_scope(app, name))
+}
+
+pub(crate) fn user_scope(io: &Io, app: &AppId) -> Option<Text> {
+    io.node.user_of(app).map(users::scope_of)
+}
+
+/// Returns whose job the permissions are asked about: its user's under isolation, and otherwise that of the app that has started it.
+pub(crate) fn owner(io: &Io, scope: Option<&Text>, from: Option<&AppId>) -> Option<AppId> {
+    match io.node.isolates_users() {
+        true => users::owner_of(scope).map(|user| user.as_app_id().clone()),
+        false => from.cloned(),
+    }
 }
 
 pub(crate) fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
@@ -24,9 +37,12 @@ pub(crate) fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
 }
 
 fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-    match io.node.config().permissions() {
-        Some(rights) if app != io.node.app_id() => rights.allow_job(app, access),
-        Some(_) | None => Some(true),
+    let rights = io.node.config().permissions();
+    match io.node.user_of(app) {
+        _ if app == io.node.app_id() => Some(true),
+        Some(user) => rights?.allow_job(user.as_app_id(), access),
+        None if io.node.isolates_users() => Some(false),
+        None => rights.map_or(Some(true), |rights| rights.allow_job(app, access)),
     }
 }
 
@@ -38,19 +54,20 @@ pub(crate) fn may_steer(io: &Io, app: &AppId, name: &str) -> bool {
     app == io.node.app_id() || io.node.may(app, Wish::Steer(name))
 }
 
-/// Decides for an app that names a job by its key.
+/// Decides for an app that names a job by its key. `from` has started the job, if there is one.
 pub(crate) fn allows_by_key(
     io: &Io,
     app: &AppId,
     action: JobAction,
     key: &JobKey,
-    owner: Option<&AppId>,
+    from: Option<&AppId>,
 ) -> bool {
+    let owner = from.and_then(|_| owner(io, key.scope.as_ref(), from));
     let may_run = || may_run(io, app, &key.name);
     match ruling(
         io,
         app,
-        JobAccess::new(action, &key.name, Some(&key.key), owner),
+        JobAccess::new(action, &key.name, Some(&key.key), owner.as_ref()),
     ) {
         Some(is_allowed) => is_allowed && (action != JobAction::Start || may_run()),
         None => may_run(),
@@ -60,8 +77,13 @@ pub(crate) fn allows_by_key(
 /// Decides for an app that lists jobs, names one by its id, or signals one that it is attached to.
 pub(crate) fn allows(io: &Io, app: &AppId, access: JobAccess<'_>, is_attached: bool) -> bool {
     ruling(io, app, access).unwrap_or_else(|| {
-        let is_own =
-            is_attached && (access.owner == Some(app) || io.node.may(app, Wish::Run(access.name)));
+        let is_own = match io.node.user_of(app) {
+            Some(user) => access.owner == Some(user.as_app_id()),
+            None => {
+                is_attached
+                    && (access.owner == Some(app) || io.node.may(app, Wish::Run(access.name)))
+            }
+        };
         is_own || io.node.may(app, Wish::Steer(access.name))
     })
 }

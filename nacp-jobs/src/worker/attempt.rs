@@ -2,7 +2,7 @@
 
 mod unsent_log;
 
-use nacp_link::{Refused, Settlement, Token, Undelivered};
+use nacp_link::{Refused, Settlement, Token, Undelivered, UserId};
 use nacp_proto::{AppId, Outcome, Payload, Text};
 
 use crate::decision::is_transient;
@@ -19,6 +19,8 @@ pub(super) struct Attempt {
     key: Text,
     number: u32,
     via_gateway: bool,
+    /// The hub's user, under isolation.
+    user: Option<UserId>,
     sequence: u64,
     /// The log text and the checkpoints that wait for the next report.
     log: UnsentLog,
@@ -33,11 +35,12 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) fn new(key: Text, number: u32, via_gateway: bool) -> Self {
+    pub(super) fn new(io: &Io, hub: &AppId, key: Text, number: u32) -> Self {
         Self {
             key,
             number,
-            via_gateway,
+            via_gateway: io.node.here(hub).is_none(),
+            user: io.node.user_of(hub).cloned(),
             ..Self::default()
         }
     }
@@ -52,6 +55,11 @@ impl Attempt {
 
     pub(super) const fn is_via_gateway(&self) -> bool {
         self.via_gateway
+    }
+
+    /// Returns `false` if the hub's id may have passed to another user.
+    pub(super) fn has_same_user(&self, io: &Io, hub: &AppId) -> bool {
+        io.node.user_of(hub) == self.user.as_ref()
     }
 
     pub(super) const fn is_released(&self) -> bool {
@@ -116,12 +124,12 @@ impl Attempt {
             && self.request.is_none()
             && (is_new || !self.is_throttled)
         {
-            match io.call(
-                Purpose::AttemptReport(id),
-                &header.from,
-                wire::REPORT,
-                payload.clone(),
-            ) {
+            let (purpose, hub) = (Purpose::AttemptReport(id), &header.from);
+            let sent = match self.has_same_user(io, hub) {
+                true => io.call(purpose, hub, wire::REPORT, payload.clone()),
+                false => Err(Undelivered::NoRoute.into()),
+            };
+            match sent {
                 Ok(request) => self.request = Some(request),
                 Err(Refused::Full) => self.throttle(io, id),
                 Err(Refused::Undelivered(reason)) => self.after_unanswered(io, id, Some(reason)),

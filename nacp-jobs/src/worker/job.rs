@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use nacp_link::{Answer, JobAccess, JobAction, PolicyValue, Token, Wish};
+use nacp_link::{Answer, JobAccess, JobAction, PolicyValue, Token, UserId, Wish};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Text};
 
 use super::attempt::Attempt;
@@ -12,8 +12,8 @@ use crate::digest::Digest;
 use crate::ids::{HandlerId, JobId, JobKey, RunId};
 use crate::io::Io;
 use crate::mailbox::Mailbox;
-use crate::owner::access;
 use crate::owner::readers::{Ending, Readers};
+use crate::owner::{access, users};
 use crate::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
 use crate::wire::{Opening, Status};
 
@@ -27,6 +27,7 @@ pub(super) struct Job {
     pub(super) step: u32,
     pub(super) name: Text,
     pub(super) key: Option<Text>,
+    /// The scope of its key. Under isolation a job without a key has one too, which names its user.
     scope: Option<Text>,
     pub(super) header: Header,
     pub(super) argument: Payload,
@@ -72,12 +73,7 @@ pub(super) struct Detail {
 }
 
 impl Job {
-    pub(super) fn new(
-        name: Text,
-        key: Option<Text>,
-        digest: Option<Digest>,
-        record: Unfinished,
-    ) -> Self {
+    fn new(name: Text, key: Option<Text>, digest: Option<Digest>, record: Unfinished) -> Self {
         let mut job = Self {
             state: State::AwaitingHandler,
             step: 0,
@@ -106,6 +102,13 @@ impl Job {
                 (record.checkpoint, record.progress, next_part);
         }
         job
+    }
+
+    pub(super) fn unkeyed(io: &Io, name: Text, record: Unfinished) -> Self {
+        Self {
+            scope: access::user_scope(io, &record.header.from),
+            ..Self::new(name, None, None, record)
+        }
     }
 
     pub(super) fn keyed(key: JobKey, digest: Option<Digest>, record: Unfinished) -> Self {
@@ -151,6 +154,18 @@ impl Job {
             name: self.name.clone(),
             scope: self.scope.clone(),
         })
+    }
+
+    pub(super) fn user(&self) -> Option<UserId> {
+        users::owner_of(self.scope.as_ref())
+    }
+
+    /// Returns whose `max_jobs_per_caller` the job counts against.
+    pub(super) fn caller(&self) -> AppId {
+        self.user()
+            .as_ref()
+            .map_or(&self.header.from, UserId::as_app_id)
+            .clone()
     }
 
     pub(super) fn attempt(&self) -> Option<&Attempt> {
@@ -199,13 +214,9 @@ impl Job {
         action: JobAction,
         is_attached: bool,
     ) -> bool {
-        let access = JobAccess::new(
-            action,
-            &self.name,
-            self.key.as_deref(),
-            Some(&self.header.from),
-        );
-        self.is_attempt_of(app) || access::allows(io, app, access, is_attached)
+        let owner = access::owner(io, self.scope.as_ref(), Some(&self.header.from));
+        let access = JobAccess::new(action, &self.name, self.key.as_deref(), owner.as_ref());
+        self.is_attempt_of(io, app) || access::allows(io, app, access, is_attached)
     }
 
     /// As [`allows`](Self::allows), for an app that may or may not be among the job's readers.
@@ -221,13 +232,13 @@ impl Job {
         self.allows(io, app, action, is_attached)
     }
 
-    pub(super) fn is_attempt_of(&self, hub: &AppId) -> bool {
-        self.attempt().is_some() && self.header.from == *hub
+    pub(super) fn is_attempt_of(&self, io: &Io, hub: &AppId) -> bool {
+        self.header.from == *hub && self.attempt().is_some_and(|it| it.has_same_user(io, hub))
     }
 
     /// Returns whether an app may stay attached to the job.
     pub(super) fn may_wait(&self, io: &Io, app: &AppId) -> bool {
-        match self.job_key().filter(|_| !self.is_attempt_of(app)) {
+        match self.job_key().filter(|_| !self.is_attempt_of(io, app)) {
             Some(key) => {
                 access::allows_by_key(io, app, JobAction::Watch, &key, Some(&self.header.from))
             }

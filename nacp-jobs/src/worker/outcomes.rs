@@ -160,8 +160,12 @@ impl Outcomes {
         let (id, expires) = (JobId(io.next_id()), io.after(remaining));
         let fresh_until = io.after(fresh).min(expires);
         let from = record.summary.from.as_ref();
+        let share = match io.node.isolates_users() {
+            true => access::owner(io, key.scope.as_ref(), from),
+            false => from.and_then(|app| access::principal(io, app)),
+        };
         self.retention.insert(Retained {
-            share: from.and_then(|app| access::principal(io, app)),
+            share,
             id,
             key,
             record,

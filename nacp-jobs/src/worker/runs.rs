@@ -101,6 +101,7 @@ impl Runs {
             },
             checkpoint: job.checkpoint().cloned(),
             mailbox: std::mem::take(&mut job.detail().mailbox),
+            user: job.user().filter(|_| job.attempt().is_none()),
             policy_value: job.detail().policy_value.clone(),
             opening: job.detail().opening.take(),
         })));

@@ -91,7 +91,7 @@ impl JobTable {
         self.last_since = self.last_since.max(job.header.since);
         if let Some(key) = job.job_key() {
             self.by_key.insert(&key, id);
-            *self.by_caller.entry(job.header.from.clone()).or_default() += 1;
+            *self.by_caller.entry(job.caller()).or_default() += 1;
         }
         self.jobs.insert(id, Box::new(job));
         id
@@ -101,7 +101,7 @@ impl JobTable {
         let job = self.jobs.remove(&id)?;
         if let Some(key) = job.job_key() {
             self.by_key.remove(&key, id);
-            let caller = self.by_caller.entry(job.header.from.clone());
+            let caller = self.by_caller.entry(job.caller());
             caller.and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));
         }
         Some(job)

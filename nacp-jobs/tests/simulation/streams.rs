@@ -3,7 +3,7 @@
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
 //! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`], [`windows`], [`early_ends`],
 //! [`holds`] and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some
-//! of them hostile. [`restarts`] and [`watches`] each run a [`fleet`] of other programs on the same network.
+//! of them hostile. [`restarts`], [`users`] and [`watches`] each run a [`fleet`] of other programs on the same network.
 
 mod aborts;
 mod coverage;
@@ -23,6 +23,7 @@ mod record;
 mod restarts;
 mod scenario;
 mod silence;
+mod users;
 mod violations;
 mod watcher;
 mod watches;

@@ -10,12 +10,14 @@ use super::state::{RelayLimits, State};
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::out::Out;
 use crate::wire_level::WireLevel;
-use crate::{Config, Undelivered, Wish};
+use crate::{Config, Undelivered, UserId, Wish};
 
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(super) key: LinkKey,
     pub(super) app: AppId,
+    /// Only under isolation, and once the app has been admitted.
+    pub(super) user: Option<UserId>,
     pub(super) config: Arc<Config>,
     pub(super) state: State,
     pub(super) session: Session,
@@ -34,7 +36,7 @@ impl Context {
 
     /// Returns whether the app has the permission for an action.
     pub(super) fn may(&self, action: Wish<'_>) -> bool {
-        self.config.may(&self.app, action)
+        self.config.may(&self.app, self.user.as_ref(), action)
     }
 
     /// Returns the largest message that both the app and its route accept.

@@ -51,6 +51,8 @@ impl Link {
     pub(crate) fn drop_all(mut self, cause: Cause, out: &mut Out) {
         let reason = if cause == Cause::NoRoute {
             Undelivered::NoRoute
+        } else if cause == Cause::UserChanged {
+            Undelivered::UserChanged
         } else {
             Undelivered::PeerGone
         };

@@ -5,6 +5,8 @@ mod admission;
 mod admitted;
 mod dialling;
 mod dials;
+mod isolation;
+mod reauthentication;
 mod terms;
 
 pub(super) use admission::Admission;
@@ -83,6 +85,7 @@ impl Node {
         if link.is_compact(&self.out) && !link.session().is_gateway() {
             known.use_compact_acks();
         }
+        self.logins.confirm(&app);
         self.finish_dial(&app, peer);
         self.choose_gateway(key);
         self.member_changed(&app, true);

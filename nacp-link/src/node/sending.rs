@@ -73,6 +73,7 @@ impl Node {
         token: Token,
     ) -> Result<MessageId, Refused> {
         self.out.set_now(now);
+        self.check_user_confirmed(&request.to)?;
         let link = self.route(&request.to, || request.to_body())?;
         self.send(link, |link, out| link.request(request, token, out))
     }
@@ -186,6 +187,7 @@ impl Node {
         token: Token,
     ) -> Result<StreamId, Refused> {
         self.out.set_now(now);
+        self.check_user_confirmed(to)?;
         let link = self.route(to, || subscribe_body(pattern))?;
         let subscribe = |link: &mut Link, out: &mut Out| link.subscribe(pattern, token, out);
         let number = self.send(link, subscribe)?;

@@ -17,7 +17,7 @@ pub(crate) struct Round {
 }
 
 /// The attempt at one address.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Turn {
     /// `None` for the last.
     pub(crate) limit: Option<Duration>,

@@ -42,6 +42,7 @@ impl Driver {
     /// Returns why the request could not be queued.
     pub async fn submit(self: &Arc<Self>, mut submission: Submission) -> Result<Call, Undelivered> {
         let (to, inbox) = (submission.request.to.clone(), self.inbox(&submission));
+        submission.login.get_or_insert_with(|| self.login());
         // Backpressure never stops a loop over these. Otherwise a yield here would only reorder concurrent submissions.
         if submission.is_join() || to == *self.app_id() || self.evicting.take(&to) {
             cooperate().await;

@@ -151,7 +151,12 @@ pub(super) fn handle_settled(
         keep_online(driver, state, app, &attempt, wakes);
     }
     // After `appId-in-use`, this server is the one that has our session.
-    let is_failure = |error: &DialError| !matches!(error.as_str(), "appId-in-use" | "terminated");
+    let is_failure = |error: &DialError| {
+        !matches!(
+            error.as_str(),
+            "appId-in-use" | "terminated" | "reauthenticating"
+        )
+    };
     let has_failed = matches!(settlement, Settlement::DialFailed(error) if is_failure(error));
     // Dropping the attempt can run user code too.
     wakes.call(move || {
@@ -326,6 +331,22 @@ pub(super) async fn try_address(
     dial: &Dial,
     turn: Turn,
 ) -> Result<AppId, ConnectError> {
+    loop {
+        match try_credentials(driver, target, dial, turn).await {
+            Err(ConnectError::Register(DialError::Reauthenticating)) => {}
+            ended => return ended,
+        }
+    }
+}
+
+/// Fetches the credentials once, and tries an address with them.
+async fn try_credentials(
+    driver: &Arc<Driver>,
+    target: &Target,
+    dial: &Dial,
+    turn: Turn,
+) -> Result<AppId, ConnectError> {
+    let reauthentications = driver.lock().dialler.reauthentications();
     let attempt = Arc::new(prepare(driver, target, dial).await?);
     loop {
         let (mut outcome, dial) = driver.drive(|state, now| {
@@ -335,6 +356,9 @@ pub(super) async fn try_address(
                 .is_some_and(|it| state.dialler.has_ended(it))
             {
                 return Err(TERMINATED);
+            }
+            if state.dialler.reauthentications() != reauthentications {
+                return Err(ConnectError::Register(DialError::Reauthenticating));
             }
             let (outcome, node) = (state.pending.tokens.insert(), state.endpoint.node_mut());
             let dial = state.dialler.connect(now, node, &attempt, outcome.token);

@@ -18,6 +18,7 @@ impl State {
         if driver.options.hub.is_some() {
             self.endpoint.set_hub_clock(now, wall_clock_at(now));
         }
+        driver.publish_login(self.endpoint.node());
         let mut may_transmit = true;
         while std::mem::take(&mut may_transmit) {
             let node = self.endpoint.node_mut();
@@ -72,7 +73,11 @@ impl State {
             Event::Request(request) => {
                 let handler = self.handlers.of_request(&request);
                 let value = self.endpoint.node().policy_value(&request.running);
+                let user = self.endpoint.node().requesting_user(&request.running);
                 let request = self.serving.add_request(now, request);
+                if let Some(user) = user {
+                    request.0.set_user(user.clone());
+                }
                 if let Some(value) = value {
                     request.0.attach(value);
                 }

@@ -143,13 +143,16 @@ impl Task {
     async fn run(mut self: Box<Self>) {
         let driver = Arc::clone(&self.driver);
         let connecting = Connecting::new(&driver);
+        let mut network_changed = driver.network.notified();
         Box::pin(self.connect()).await;
         drop(connecting);
         loop {
             let since = now();
             self.wait_until(|it| !it.is_online()).await;
             self.backoff.lasted(now().saturating_duration_since(since));
-            if !Box::pin(self.pause(driver.network.notified())).await {
+            let is_online = Box::pin(self.pause(network_changed)).await;
+            network_changed = driver.network.notified();
+            if !is_online {
                 Box::pin(self.connect()).await;
             }
         }

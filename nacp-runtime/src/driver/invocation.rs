@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use nacp_jobs::{Endpoint, Interrupted, RunId};
-use nacp_link::{Answer, Token, Undelivered};
+use nacp_link::{Answer, Token, Undelivered, UserId};
 use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 
 use super::serve::claim_response;
@@ -47,6 +47,11 @@ impl Invocation {
     /// Returns the app that sent the request.
     pub fn caller(&self) -> &AppId {
         &self.run.from
+    }
+
+    /// Returns the user that sent the request, if the app isolates its users.
+    pub fn user(&self) -> Option<UserId> {
+        self.run.input.lock().middleware.as_ref()?.user.clone()
     }
 
     /// Returns the id of the request.

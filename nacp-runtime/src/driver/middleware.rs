@@ -135,6 +135,11 @@ impl Incoming {
             .push(Arc::new(value));
     }
 
+    /// Returns the user that sent the request, if the app isolates its users.
+    pub fn user(&self) -> Option<nacp_link::UserId> {
+        self.invocation.user()
+    }
+
     /// Returns a clone of the [attached](Self::insert) value of this type, or else the [policy's](crate::Admission::value).
     pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
         self.invocation.extension()

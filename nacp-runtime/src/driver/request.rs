@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use nacp_link::{Refused, Request, Settlement};
+use nacp_link::{Login, Refused, Request, Settlement};
 use nacp_proto::{AppId, MessageId};
 
 use super::{Driver, Flush, State};
@@ -26,12 +26,22 @@ impl Driver {
     /// Returns [`Refused::Full`] where [`request`](Self::request) would wait, and otherwise why the call failed.
     #[inline]
     pub fn try_request(self: &Arc<Self>, request: &Request) -> Result<QueuedRequest, Refused> {
+        self.try_request_as(self.login(), request)
+    }
+
+    #[inline]
+    pub(super) fn try_request_as(
+        self: &Arc<Self>,
+        login: Login,
+        request: &Request,
+    ) -> Result<QueuedRequest, Refused> {
         let send = |state: &mut State, now| {
             if state.pending.senders.len(&request.to) > 0 {
                 return Err(Refused::Full);
             }
-            let sent =
-                state.send_awaited(|endpoint, token| endpoint.request(now, now, request, token));
+            let sent = state.send_awaited(|endpoint, token| {
+                endpoint.request_as(now, now, login, request, token)
+            });
             sent.map_err(|refused| {
                 state
                     .failure(state.unless_redialling(refused, &request.to, now))

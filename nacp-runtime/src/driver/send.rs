@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{Either, pending, select};
 use nacp_jobs::Endpoint;
-use nacp_link::{LinkState, Refused, Request, Settlement, Token, Undelivered};
+use nacp_link::{LinkState, Login, Refused, Request, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 use tokio::task::coop::unconstrained;
 
@@ -20,11 +20,21 @@ impl Driver {
     /// Calls an ability, waiting for capacity first. The request's limit covers both.
     ///
     /// Cancelling withdraws the request unless it has been transmitted.
-    pub async fn request(self: &Arc<Self>, mut request: Request) -> Settlement {
+    pub async fn request(self: &Arc<Self>, request: Request) -> Settlement {
+        self.request_as(self.login(), request).await
+    }
+
+    pub(super) async fn request_as(
+        self: &Arc<Self>,
+        login: Login,
+        mut request: Request,
+    ) -> Settlement {
         let (to, since, limit) = (request.to.clone(), now(), request.limit);
         let sending = self.send_within(&to, since, limit, false, move |state, now, limit| {
             request.limit = limit;
-            state.send_awaited(|endpoint, token| endpoint.request(now, since, &request, token))
+            state.send_awaited(|endpoint, token| {
+                endpoint.request_as(now, since, login, &request, token)
+            })
         });
         match sending.await {
             Ok(sent) => self.settle_or_abandon(&to, sent).await,

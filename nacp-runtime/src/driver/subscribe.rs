@@ -35,10 +35,10 @@ impl Driver {
             pattern,
             events: ItemQueue::new(self.options.stream_capacity),
         });
-        let since = now();
+        let (since, login) = (now(), self.login());
         let sending = self.send_within(&shared.app, since, None, false, |state, now, _| {
             let (id, pending) = state.send_awaited(|endpoint, token| {
-                endpoint.subscribe(now, since, &shared.app, &shared.pattern, token)
+                endpoint.subscribe_as(now, since, login, &shared.app, &shared.pattern, token)
             })?;
             state.pending.subscriptions.insert(id, Arc::clone(&shared));
             Ok((id, pending))

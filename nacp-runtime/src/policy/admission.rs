@@ -34,8 +34,8 @@ impl Admission {
     /// Names the user or account that the app acts for. It must not be a secret.
     ///
     /// If the app returns as another principal, or gains or loses one, its link is dropped first, with its backlog and running
-    /// requests. A connection that this node dials has no principal. Permissions and keyed jobs still go by app id, so a
-    /// policy that relies on them must also check that the id belongs to the user.
+    /// requests. A connection that this node dials has no principal. Permissions and keyed jobs go by the principal only with
+    /// `isolate_users`, and otherwise by the app id, which a client chooses.
     pub fn principal(mut self, principal: impl AsRef<str>) -> Self {
         self.terms.principal = Some(principal.as_ref().into());
         self

@@ -153,7 +153,7 @@ fn outcome(key: AttemptKey, verdict: Verdict, error: &RequestError) -> Input {
 }
 
 fn judge(app: &NApp, hooks: &Hooks, to: Option<AppId>, error: &RequestError) -> Verdict {
-    use Undelivered::{NoRoute, Terminated, Unreachable};
+    use Undelivered::{NoRoute, Terminated, Unreachable, UserChanged};
     let accepts = |ask: &Classifier| catch_unwind(AssertUnwindSafe(|| ask(error))).unwrap_or(false);
 
     if matches!(
@@ -163,7 +163,9 @@ fn judge(app: &NApp, hooks: &Hooks, to: Option<AppId>, error: &RequestError) -> 
         Verdict::Unreachable
     } else if error.is_permanent() {
         Verdict::Dead
-    } else if error.rejection().is_none() && to.is_some_and(|to| is_away(app, &to)) {
+    } else if error.undelivered() == Some(UserChanged)
+        || (error.rejection().is_none() && to.is_some_and(|to| is_away(app, &to)))
+    {
         Verdict::Interrupted
     } else if hooks.is_final.as_ref().is_some_and(accepts) {
         Verdict::Dead

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp_link::{Answer, JobAction, Requested};
+use nacp_link::{Answer, JobAction, Requested, UserId};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
 use crate::effect::Effect;
@@ -86,7 +86,7 @@ impl Worker {
     ) -> Result<(), Answer> {
         self.lifecycle.check_serving()?;
         let record = self.jobs.record(io, &self.clock, request, argument);
-        let mut job = Job::new(name, None, None, record);
+        let mut job = Job::unkeyed(io, name, record);
         let limit = request
             .options
             .as_ref()
@@ -172,7 +172,7 @@ impl Worker {
     }
 
     fn create(&mut self, io: &mut Io, request: &Requested, keyed: Keyed) -> Result<(), Answer> {
-        self.check_capacity(request, &keyed.key.name)?;
+        self.check_capacity(io, request, &keyed.key.name)?;
         let mut record = self
             .jobs
             .record(io, &self.clock, request, keyed.argument.clone());
@@ -200,7 +200,7 @@ impl Worker {
 
     pub(super) fn may(&self, io: &Io, app: &AppId, action: JobAction, key: &JobKey) -> bool {
         let active = self.jobs.find(key).and_then(|id| self.jobs.get(id));
-        if active.is_some_and(|job| job.is_attempt_of(app)) {
+        if active.is_some_and(|job| job.is_attempt_of(io, app)) {
             return true;
         }
         let owner = active
@@ -209,7 +209,12 @@ impl Worker {
         access::allows_by_key(io, app, action, key, owner)
     }
 
-    pub(super) fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
+    pub(super) fn check_capacity(
+        &self,
+        io: &Io,
+        request: &Requested,
+        name: &Text,
+    ) -> Result<(), Answer> {
         self.slots.check_keyed(name)?;
         if let Some(error) = self.store_error() {
             return Err(Failure::new(format!("the job store is failing: {error}"))
@@ -220,7 +225,8 @@ impl Worker {
         if !self.store.is_open() {
             self.lifecycle.check_serving()?;
         }
-        self.jobs.check_limits(&request.from)
+        let user = io.node.user_of(&request.from).map(UserId::as_app_id);
+        self.jobs.check_limits(user.unwrap_or(&request.from))
     }
 
     pub(super) fn insert_requested(

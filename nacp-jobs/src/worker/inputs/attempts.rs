@@ -31,7 +31,7 @@ impl Worker {
             return Err(failure::forbidden());
         }
         self.lifecycle.check_serving()?;
-        self.check_capacity(request, &job_key.name)?;
+        self.check_capacity(io, request, &job_key.name)?;
         job_key.key = key.clone();
         if self.hubs.find(hub, key.clone()).is_some() || self.jobs.find(&job_key).is_some() {
             return Err(Answer::not_ok("key-in-use", Payload::empty()));
@@ -40,8 +40,7 @@ impl Worker {
         (record.checkpoint, record.header.parts) = (checkpoint, assignment.parts);
         // The hub re-attaches without an argument, so none has to match.
         let mut job = Job::keyed(job_key, Some(Digest::default()), record);
-        let via_gateway = io.node.here(hub).is_none();
-        let attempt = Attempt::new(assignment.key, assignment.number, via_gateway);
+        let attempt = Attempt::new(io, hub, assignment.key, assignment.number);
         job.detail().attempt = Some(Box::new(attempt));
         let id = self.insert_requested(io, request, job);
         self.hubs.insert(hub, key, id);

@@ -24,6 +24,7 @@ pub(super) struct Host {
     pub(super) dials: HashMap<DialId, usize>,
     pub(super) sockets: BTreeMap<PeerId, usize>,
     pub(super) ends: BTreeMap<StreamOwner, Ends>,
+    pub(super) auth: Option<Payload>,
     last_token: u64,
 }
 
@@ -129,6 +130,7 @@ impl Host {
             dials: HashMap::new(),
             sockets: BTreeMap::new(),
             ends: BTreeMap::new(),
+            auth: None,
             last_token: 0,
         }
     }

@@ -192,10 +192,12 @@ impl Host {
             .max(network.down_until[target])
             .saturating_sub(env.at);
         if wait == 0 {
-            let dial =
-                self.endpoint
-                    .node_mut()
-                    .connect(env.now(), Some(app_id(target)), None, None);
+            let dial = self.endpoint.node_mut().connect(
+                env.now(),
+                Some(app_id(target)),
+                self.auth.clone(),
+                None,
+            );
             self.dials.extend(dial.map(|dial| (dial, target)));
         }
         env.wake(wait.max(50), self.index, Input::Dial(target));

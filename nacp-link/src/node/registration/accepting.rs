@@ -187,11 +187,16 @@ impl Node {
         now: Instant,
         id: AuthorizeId,
         verdict: Verdict,
-        terms: Terms,
+        mut terms: Terms,
     ) {
         self.out.set_now(now);
+        let pending = self.admission.take(id);
+        let verdict = match pending.as_ref().and_then(|it| self.app_of(it)) {
+            Some(app) => self.identify_user(app, verdict, &mut terms),
+            None => verdict,
+        };
         let is_deferred = verdict == Verdict::Later || terms.has_expired(self.out.now());
-        match self.admission.take(id) {
+        match pending {
             None => {}
             Some(Pending::Register(peer)) => {
                 let known = self.peers.get_mut(peer);
@@ -225,6 +230,14 @@ impl Node {
             Some(Pending::Responder(key, via)) => self.responder_admitted(key, via, &terms),
         }
         self.update_touched();
+    }
+
+    fn app_of<'a>(&'a self, pending: &'a Pending) -> Option<&'a AppId> {
+        match pending {
+            Pending::Register(peer) => Some(&self.peers.get(*peer)?.applicant()?.app),
+            Pending::Introduction(introduced) => Some(&introduced.app),
+            Pending::Responder(key, _) => Some(self.links.get(*key)?.app()),
+        }
     }
 
     // ---- takeover
@@ -335,6 +348,10 @@ impl Node {
         let payload = self
             .own_info(link.map(|link| link.session().id()))
             .to_payload();
+        let payload = match native {
+            Some(_) => self.with_user_tag(key, payload),
+            None => payload,
+        };
         let payload = native
             .and_then(|_| RelayWindow::announce(&self.config, || payload.clone()))
             .unwrap_or(payload);

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Settlement;
+use crate::login::UserTag;
 use crate::node::evicted::reports_eviction;
 use crate::relay_window::RelayWindow;
 use crate::report::Reason;
@@ -168,7 +169,11 @@ impl Node {
         if info.is_gateway && self.config.is_gateway {
             return self.fail_dial(id, Reason::DualGateway.into());
         }
-        if self.drop_if_other_principal(app, &Terms::default())
+        if self.replace_if_other_user(app, UserTag::read(payload), Some(id)) {
+            return;
+        }
+        let terms = self.terms_of_dialled(app);
+        if self.drop_if_other_principal(app, &terms)
             || self.finish_leaving(app)
             || self.drop_if_displaced(app, info.native)
         {
@@ -184,7 +189,7 @@ impl Node {
                 if let Some(known) = self.peers.get_mut(peer).filter(|_| info.is_gateway) {
                     known.set_relay_window(RelayWindow::of_response(payload));
                 }
-                self.bind(peer, key, info, Terms::default(), true);
+                self.bind(peer, key, info, terms, true);
                 if let Some(link) = self.links.get_mut(key) {
                     link.session_mut().read_legacy(payload);
                 }
@@ -210,7 +215,7 @@ impl Node {
         }
     }
 
-    fn end_dial(&mut self, id: DialId, unused: Option<PeerId>, settlement: &Settlement) {
+    pub(super) fn end_dial(&mut self, id: DialId, unused: Option<PeerId>, settlement: &Settlement) {
         if let Some(peer) = unused {
             self.close_peer(peer, Close::Flush);
         }

@@ -27,8 +27,9 @@ impl Node {
 
     /// Replaces the terms of an accepted connection. Returns `false` if that has closed it, because they have expired or
     /// name another principal. In the latter case its link is dropped.
-    pub fn revise_terms(&mut self, now: Instant, peer: PeerId, terms: Terms) -> bool {
+    pub fn revise_terms(&mut self, now: Instant, peer: PeerId, mut terms: Terms) -> bool {
         self.out.set_now(now);
+        self.revise_user(peer, &mut terms);
         let Some(known) = self.peers.get_mut(peer) else {
             return true;
         };
@@ -53,23 +54,32 @@ impl Node {
         self.admitted.as_ref()?.value(request.link)
     }
 
-    pub(crate) fn apply_terms(&mut self, key: LinkKey, terms: Terms) {
-        if let Some(admitted) = &mut self.admitted {
+    pub(crate) fn apply_terms(&mut self, key: LinkKey, mut terms: Terms) {
+        if let Some((admitted, link)) = self.admitted.as_mut().zip(self.links.get_mut(key)) {
+            link.set_user(terms.user.take());
             admitted.apply(key, terms);
         }
     }
 
-    /// Returns whether a link has a principal or a value, which an app must not obtain without the policy.
+    /// Returns whether a link has a principal, a value or a user, which an app must not obtain without the policy.
     pub(crate) fn has_terms(&self, key: LinkKey) -> bool {
         let admitted = self.admitted.as_ref();
         admitted.is_some_and(|all| all.principal(key).is_some() || all.value(key).is_some())
+            || self
+                .links
+                .get(key)
+                .is_some_and(|link| link.user().is_some())
     }
 
-    /// A link that was never online belongs to no one yet.
+    /// A link that was never online belongs to no one yet, unless it has a user.
     fn is_other_principal(&self, key: LinkKey, terms: &Terms) -> bool {
         let both = self.admitted.as_ref().zip(self.links.get(key));
         both.is_some_and(|(admitted, link)| {
-            link.session().is_identified() && admitted.principal(key) != terms.principal.as_ref()
+            let is_other_user = link.user() != terms.user.as_ref();
+            match link.session().is_identified() {
+                true => is_other_user || admitted.principal(key) != terms.principal.as_ref(),
+                false => is_other_user && link.user().is_some(),
+            }
         })
     }
 
@@ -85,8 +95,8 @@ impl Node {
         other.is_some()
     }
 
-    /// Ends a connection whose admission has expired. It waits for nothing, so the app cannot prolong its access.
-    pub(crate) fn expire(&mut self, peer: PeerId, key: LinkKey) {
+    /// Ends a connection whose admission has expired, or is to be renewed. It waits for nothing, so the app cannot prolong its access.
+    pub(crate) fn end_admission(&mut self, peer: PeerId, key: LinkKey, cause: Cause) {
         let (Some(known), Some(link)) = (self.peers.get_mut(peer), self.links.get_mut(key)) else {
             return;
         };
@@ -107,7 +117,7 @@ impl Node {
             }
         }
         self.close_peer(peer, Close::Flush);
-        self.take_offline(key, Cause::Expired);
+        self.take_offline(key, cause);
     }
 
     // ---- behind a gateway
@@ -117,6 +127,7 @@ impl Node {
         if let Some(admitted) = &mut self.admitted {
             admitted.set_offer(key, via, terms.clone());
         }
+        self.fix_user(key, terms);
         !self.is_other_principal(key, terms)
     }
 

@@ -4,6 +4,7 @@ use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
 use crate::link::{CurrentMessages, RelayLimits};
+use crate::login::UserTag;
 use crate::out::{NO_PLACE, is_aside};
 
 /// The ability by which apps behind a gateway introduce themselves.
@@ -18,6 +19,7 @@ pub(crate) struct Introduced {
     pub(crate) peer: PeerId,
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
+    user_tag: Option<UserTag>,
 }
 
 /// A process behind a gateway.
@@ -39,7 +41,7 @@ impl Node {
             return link.session_mut().introduction_mut().stop();
         };
         let (app, id) = (link.app().clone(), link.session().id());
-        let payload = self.native(id).to_payload();
+        let payload = self.with_user_tag(key, self.native(id).to_payload());
         let route = self.links.own_peer(by);
         let Some(peer) = route.and_then(|route| self.peers.get_mut(route)) else {
             return;
@@ -145,6 +147,9 @@ impl Node {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
         }
+        if resumes && self.reintroduce_if_other_user(app, introduced.user_tag.clone(), *gateway) {
+            return;
+        }
         if resumes {
             self.apply_terms(key, terms);
             self.come_online_by(key, *gateway, Some(true));
@@ -154,6 +159,7 @@ impl Node {
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
             let payload = self.own_info(Some(link.session().id())).to_introduction();
+            let payload = self.with_user_tag(key, payload);
             let relayed = self.links.get(*gateway).map_or(0, Link::max_message_bytes);
             let max_bytes = relayed.min(native.max_message_bytes);
             // These will fail with the session, after which a late copy must not start.
@@ -273,7 +279,9 @@ impl Node {
         let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
             return;
         };
-        if !self.admit_responder(&app, gateway, info.native) {
+        if !self.admit_responder(&app, gateway, info.native)
+            || self.reintroduce_if_other_user(&app, UserTag::read(response), gateway)
+        {
             return;
         }
         if self.drop_if_displaced(&app, info.native) {
@@ -285,6 +293,20 @@ impl Node {
             link.session_mut().read_current(id, response);
             self.come_online_by(key, gateway, resumed);
         }
+    }
+
+    /// Starts again with a new link if the app knows us as another user. Returns whether it does.
+    fn reintroduce_if_other_user(
+        &mut self,
+        app: &AppId,
+        tag: Option<UserTag>,
+        gateway: LinkKey,
+    ) -> bool {
+        let is_replaced = self.replace_if_other_user(app, tag, None);
+        if let Some(key) = self.links.key(app).filter(|_| is_replaced) {
+            self.send_introduction(key, Some(gateway));
+        }
+        is_replaced
     }
 
     /// Routes a link through this gateway, and handles the messages that arrived early.
@@ -304,6 +326,7 @@ impl Node {
         let interval = self.config.heartbeat_interval;
         let first = interval.and_then(|interval| self.out.after(interval));
         if let (Some(route), Some(link)) = (route, self.links.get_mut(key)) {
+            self.logins.confirm(link.app());
             link.come_online(route, resumed, first, &mut self.out);
             for inbound in link.session_mut().take_early() {
                 self.handle(route.peer, gateway, key, inbound, false);
@@ -356,6 +379,7 @@ impl Introduced {
             gateway,
             peer,
             native,
+            user_tag: UserTag::read(payload),
             stamp: Stamp {
                 by: native.instance,
                 at: message.time,

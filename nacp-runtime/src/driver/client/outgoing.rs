@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fmt, mem};
 
 use nacp_jobs::{Failure, Placement, Submission};
-use nacp_link::Request;
+use nacp_link::{Login, Request};
 use nacp_proto::{
     AppId, AppIdError, Headers, MAX_HEADERS, Payload, PayloadError, RequestKind, Text, headers_len,
 };
@@ -25,6 +25,8 @@ use crate::{Rejection, RequestError};
 #[derive(Clone)]
 pub struct Outgoing {
     pub(super) content: Content,
+    /// Taken at its creation, since the user may change before it is polled, and between the attempts of a watch.
+    pub(super) login: Login,
     among: Option<Box<Result<AppId, AppIdError>>>,
     /// The first invalid option. A later, valid value does not clear it.
     error: Option<Box<RequestError>>,
@@ -93,6 +95,7 @@ impl Outgoing {
                 argument,
                 headers: None,
             },
+            login: route.driver.login(),
             among: None,
             error: None,
             route: Arc::clone(route),
@@ -129,6 +132,10 @@ impl Outgoing {
     pub fn reroute(&mut self, route: &Arc<Route>) {
         if Arc::ptr_eq(&self.route, route) {
             return;
+        }
+        if !Arc::ptr_eq(&self.route.driver, &route.driver) {
+            // Each app numbers its own logins.
+            self.login = route.driver.login();
         }
         if !self.has_header_function() {
             let own = self.content.headers.take();
@@ -240,6 +247,7 @@ impl Outgoing {
 
     pub(super) fn submission(&self, request: Request) -> Submission {
         let mut submission = Submission::new(request);
+        submission.login = Some(self.login);
         submission.among = self.among.as_deref().cloned().and_then(Result::ok);
         submission
     }

@@ -109,7 +109,11 @@ impl Stage {
         if outgoing.parent.is_some() || outgoing.route.balancer.is_some() {
             return Self::waiting(outgoing, request);
         }
-        match outgoing.route.driver.try_request(request) {
+        match outgoing
+            .route
+            .driver
+            .try_request_as(outgoing.login, request)
+        {
             Ok(queued) => Self::Queued(queued),
             Err(Refused::Full) => Self::waiting(outgoing, request),
             Err(Refused::Undelivered(reason)) => {
@@ -137,14 +141,14 @@ impl Stage {
 
     fn call(outgoing: &Outgoing, request: &Request) -> BoxedCall {
         let (driver, request) = (Arc::clone(&outgoing.route.driver), request.clone());
-        let parent = outgoing.parent.clone();
+        let (parent, login) = (outgoing.parent.clone(), outgoing.login);
         if let Some(Balancer { call, .. }) = outgoing.route.balancer {
             let call = call(&driver, outgoing.submission(request), outgoing.placement);
             return Box::pin(async move { unless_abandoned(parent.as_ref(), call).await? });
         }
         Box::pin(async move {
             let to = request.to.clone();
-            let call = pin!(driver.request(request));
+            let call = pin!(driver.request_as(login, request));
             driver.result_of(&to, unless_abandoned(parent.as_ref(), call).await?)
         })
     }

@@ -1,0 +1,162 @@
+//! As which user each app knows this node, and so which requests may be sent to it (specification, 20.3).
+
+use std::ops::Range;
+
+use hashbrown::HashMap;
+use nacp_proto::{AppId, Payload, Text};
+use serde::{Deserialize, Serialize};
+
+use crate::extra_keys::extend;
+use crate::ids::hex;
+
+const MAX_TAG_BYTES: usize = 64;
+
+/// Beyond this many, the two oldest gaps are merged, which fails the requests that were made between them.
+const MAX_GAPS: usize = 64;
+
+/// Numbers the periods in which a node's credentials have meant the same users. A request keeps the one in which it was made.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(
+    clippy::exhaustive_structs,
+    reason = "a driver may keep it in an atomic"
+)]
+pub struct Login(pub u64);
+
+/// The hash by which an isolating app names its caller's user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UserTag {
+    user: Text,
+}
+
+impl UserTag {
+    pub(crate) fn new(hash: [u8; 16]) -> Self {
+        Self { user: hex(hash) }
+    }
+
+    pub(crate) fn read(payload: &Payload) -> Option<Self> {
+        let tag: Self = payload.decode().ok()?;
+        (tag.user.len() <= MAX_TAG_BYTES).then_some(tag)
+    }
+
+    pub(crate) fn add_to(&self, payload: &Payload) -> Option<Payload> {
+        extend(payload, self)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Logins {
+    current: Login,
+    /// The login that the last reauthentication has begun.
+    reauthenticated: Login,
+    /// The apps that have sent a tag.
+    apps: HashMap<AppId, Binding>,
+}
+
+#[derive(Debug, Clone)]
+struct Binding {
+    tag: UserTag,
+    /// The first login that is bound to the tag.
+    since: Login,
+    /// The later logins that have ended before the app could say who they were.
+    gaps: Vec<Range<Login>>,
+    /// The first login whose user the app has yet to confirm.
+    unconfirmed: Option<Login>,
+    /// Whether the app gets this node's credential. One behind a gateway does not.
+    is_dialled: bool,
+}
+
+impl Logins {
+    pub(crate) const fn current(&self) -> Login {
+        self.current
+    }
+
+    pub(crate) fn reauthenticate(&mut self) {
+        self.current.0 += 1;
+        self.reauthenticated = self.current;
+        for binding in self.apps.values_mut().filter(|it| it.is_dialled) {
+            binding.unconfirmed.get_or_insert(self.current);
+        }
+    }
+
+    /// Returns `false` if the app knows this node as another user than it did during `login`, or may.
+    #[inline]
+    pub(crate) fn allows(&self, login: Login, app: &AppId) -> bool {
+        login == self.current
+            || self.apps.get(app).is_none_or(|binding| {
+                let open = binding.unconfirmed.map(|from| from..self.reauthenticated);
+                let mut gaps = binding.gaps.iter().chain(&open);
+                login >= binding.since && !gaps.any(|gap| gap.contains(&login))
+            })
+    }
+
+    #[inline]
+    pub(crate) fn is_unconfirmed(&self, app: &AppId) -> bool {
+        // Spares most nodes a lookup for each request.
+        self.current != Login::default()
+            && self
+                .apps
+                .get(app)
+                .is_some_and(|it| it.unconfirmed.is_some())
+    }
+
+    /// Records an app's tag. Returns whether it replaces another.
+    pub(crate) fn handle_tag(&mut self, app: &AppId, tag: UserTag, is_dialled: bool) -> bool {
+        let Some(binding) = self.apps.get_mut(app) else {
+            let binding = Binding {
+                is_dialled,
+                ..self.first_binding(tag)
+            };
+            self.apps.insert(app.clone(), binding);
+            return false;
+        };
+        binding.is_dialled |= is_dialled;
+        if binding.tag == tag {
+            return false;
+        }
+        if binding
+            .unconfirmed
+            .is_some_and(|from| from <= self.reauthenticated)
+        {
+            binding.since = self.reauthenticated;
+        } else {
+            // The credential has changed unannounced, so every request so far was the previous user's.
+            self.current.0 += 1;
+            (binding.since, binding.unconfirmed) = (self.current, Some(self.current));
+        }
+        (binding.tag, binding.gaps) = (tag, Vec::new());
+        true
+    }
+
+    /// Reports that the app is online, as the user of its last tag.
+    pub(crate) fn confirm(&mut self, app: &AppId) {
+        if let Some(binding) = self.apps.get_mut(app)
+            && let Some(from) = binding.unconfirmed.take()
+            && from < self.reauthenticated
+        {
+            binding.gaps.push(from..self.reauthenticated);
+            if binding.gaps.len() > MAX_GAPS {
+                binding.gaps[0].end = binding.gaps.remove(1).end;
+            }
+        }
+    }
+
+    /// A load-balanced request can move to a replica that was unknown when it was made.
+    fn first_binding(&self, tag: UserTag) -> Binding {
+        let replicas = self.apps.values().filter(|it| it.tag == tag);
+        let replica = replicas.max_by_key(|it| (it.since, it.unconfirmed.is_none(), it.gaps.len()));
+        replica.cloned().unwrap_or_else(|| Binding {
+            tag,
+            since: self.reauthenticated,
+            gaps: Vec::new(),
+            unconfirmed: None,
+            is_dialled: false,
+        })
+    }
+
+    /// Forgets the tags of the apps that are not in use, once there are more than `capacity`.
+    pub(crate) fn trim(&mut self, capacity: usize, is_in_use: impl Fn(&AppId) -> bool) {
+        if self.apps.len() > capacity {
+            self.apps.retain(|app, _| is_in_use(app));
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The user of each link, at a node that isolates its users (specification, 20.1 and 20.3.1).
+
+use nacp_proto::Payload;
+
+use super::*;
+use crate::login::UserTag;
+use crate::{RunningId, UserId, Verdict};
+
+impl Node {
+    /// Gives each admitted link a [`UserId`], asks the permissions about that, and sends each app the `hash` of its user.
+    ///
+    /// Call it before the first connection. It implies [`enable_terms`](Self::enable_terms). Without
+    /// [`Admittance::Ask`], an app that connects has no user, and may do nothing.
+    pub fn isolate_users(&mut self, hash: fn(&UserId) -> [u8; 16]) {
+        Arc::make_mut(&mut self.config).user_hash = Some(hash);
+        self.enable_terms();
+    }
+
+    /// Returns whether [`isolate_users`](Self::isolate_users) has been called.
+    #[inline]
+    pub fn isolates_users(&self) -> bool {
+        self.config.isolates_users()
+    }
+
+    /// Returns the user of an app's present link; `None` without isolation, a link or an admission.
+    pub fn user_of(&self, app: &AppId) -> Option<&UserId> {
+        self.config
+            .user_hash
+            .and_then(|_| self.links.of(app)?.user())
+    }
+
+    /// Returns the user of the link on which a request arrived; `None` once that link is dropped.
+    #[inline]
+    pub fn requesting_user(&self, request: &RunningId) -> Option<&UserId> {
+        self.config
+            .user_hash
+            .and_then(|_| self.links.get(request.link)?.user())
+    }
+
+    /// Adds the user to an admission, or turns it into a refusal if the app cannot be that user.
+    pub(super) fn identify_user(
+        &self,
+        app: &AppId,
+        verdict: Verdict,
+        terms: &mut Terms,
+    ) -> Verdict {
+        if !self.isolates_users() || matches!(verdict, Verdict::Refuse | Verdict::Later) {
+            return verdict;
+        }
+        // It would receive our requests to that app, and be trusted as a gateway if it claimed to be one.
+        let is_dialled = self.gateways.is_chosen(app) && verdict != Verdict::AdmitAsGateway;
+        let user = match &terms.principal {
+            Some(_) if is_dialled => {
+                Err("it has a principal, and the id of an app that this one dials")
+            }
+            Some(principal) => {
+                UserId::of_principal(principal).or(Err("its principal exceeds 250 bytes"))
+            }
+            None => {
+                UserId::of_app(app).ok_or("it has no principal, and its id begins with `user:`")
+            }
+        };
+        match user {
+            Ok(user) => {
+                terms.user = Some(user);
+                verdict
+            }
+            Err(why) => {
+                tracing::warn!(%app, why, "refusing an app that the policy has admitted");
+                Verdict::Refuse
+            }
+        }
+    }
+
+    /// Adds the user to revised terms. An app that cannot be that user gets none, and so no rights.
+    pub(super) fn revise_user(&self, peer: PeerId, terms: &mut Terms) {
+        if let Some(applicant) = self.peers.get(peer).and_then(|peer| peer.applicant()) {
+            self.identify_user(&applicant.app, Verdict::Admit, terms);
+        } else if let Some(link) = self.link_at(peer) {
+            // Another principal drops the link anyway.
+            terms.user = link.user().cloned();
+        }
+    }
+
+    pub(super) fn terms_of_dialled(&self, app: &AppId) -> Terms {
+        Terms {
+            user: UserId::of_app(app).filter(|_| self.isolates_users()),
+            ..Terms::default()
+        }
+    }
+
+    /// Gives a link behind a gateway its user at the first admission, since the app learns the tag, and sends requests, before the link
+    /// is online here.
+    pub(super) fn fix_user(&mut self, key: LinkKey, terms: &Terms) {
+        if let Some(link) = self.links.get_mut(key)
+            && link.user().is_none()
+            && !link.session().is_identified()
+        {
+            link.set_user(terms.user.clone());
+        }
+    }
+
+    /// Adds the tag of a link's user, if it has one.
+    pub(crate) fn with_user_tag(&self, key: LinkKey, payload: Payload) -> Payload {
+        let user = self.links.get(key).and_then(Link::user);
+        let both = self.config.user_hash.zip(user);
+        let tagged = both.and_then(|(hash, user)| UserTag::new(hash(user)).add_to(&payload));
+        tagged.unwrap_or(payload)
+    }
+}

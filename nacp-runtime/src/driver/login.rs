@@ -1,0 +1,30 @@
+//! Changes of this app's own credentials (specification, 20.3).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use nacp_link::{Login, Node};
+
+use super::Driver;
+
+impl Driver {
+    /// Closes the connections that this app has dialled, and redials at once with fresh credentials.
+    pub fn reauthenticate(self: &Arc<Self>) {
+        self.drive(|state, now| state.dialler.reauthenticate(now, state.endpoint.node_mut()));
+        self.network.notify_waiters();
+    }
+
+    /// Returns the login of a request that is made now.
+    #[inline]
+    pub(super) fn login(&self) -> Login {
+        Login(self.login.load(Ordering::Relaxed))
+    }
+
+    /// Call it under the lock.
+    #[inline]
+    pub(super) fn publish_login(&self, node: &Node) {
+        if self.login() != node.login() {
+            self.login.store(node.login().0, Ordering::Relaxed);
+        }
+    }
+}

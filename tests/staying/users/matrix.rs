@@ -1,0 +1,298 @@
+//! Every built-in, signal and subscription of a second user, against each kind of request of the first.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use nacp::MessageId;
+use nacp::service::{Client, Watch};
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+
+use super::*;
+
+/// One of the first user's requests, with all that the second could have learned about it.
+struct Victim {
+    id: MessageId,
+    name: String,
+    key: String,
+}
+
+enum Sent {
+    Call(Value),
+    /// With the victim's key.
+    Job(Value),
+}
+
+/// Returns each built-in with a request that names the victim, and the start of its outcome.
+fn rows(Victim { id, name, key }: &Victim) -> Vec<(&'static str, Sent, &'static str)> {
+    use Sent::{Call, Job};
+    const NO_HUB: &str = "not found: this app is not a hub";
+    const FORBIDDEN: &str = "refused: forbidden";
+    let id = id.to_string();
+    let selection = json!({"name": name, "key": key, "id": id});
+    let steer = |kind| Call(json!({"job": id, "kind": kind, "key": key, "payload": "bob's"}));
+    let mut rows = vec![
+        ("jobs", Call(Value::Null), "[]"),
+        ("steer", steer("abort"), "not found"),
+        ("steer", steer("pause"), "not found"),
+        ("steer", steer("resume"), "not found"),
+        ("steer", steer("normal"), "not found"),
+        ("join", Job(json!(name)), "not found"),
+        (
+            "resubmit",
+            Job(json!([{"name": name, "mode": "join", "id": id}, null])),
+            "expired",
+        ),
+        (
+            "locate",
+            Call(json!({"name": name, "keys": [key]})),
+            r#"{"isAccepting":true,"jobs":["unknown"]}"#,
+        ),
+        ("supersede", Call(selection.clone()), "{}"),
+        ("abandon", Call(json!([id])), "{}"),
+        (
+            "stream",
+            Job(json!([{"name": "echo", "id": 1, "credit": 1000}, null])),
+            "refused",
+        ),
+        ("part", Call(json!(id)), "failed: has-no-consumer"),
+        ("state", Call(json!(id)), "failed: has-no-consumer"),
+        (
+            "attempt",
+            Job(json!([{"name": name, "key": key, "number": 1, "parts": 0}, null])),
+            FORBIDDEN,
+        ),
+        (
+            "lease",
+            Call(json!({"leaseMs": 1, "release": [key], "stop": [key], "list": true})),
+            FORBIDDEN,
+        ),
+        ("report", Call(json!([{"key": key, "sequence": 1}])), NO_HUB),
+        (
+            "submit",
+            Job(json!([{"name": name, "options": {}}, null])),
+            "refused",
+        ),
+        (
+            "declare",
+            Call(json!({"events": [{"name": name}], "abilities": []})),
+            "{}",
+        ),
+        ("health", Call(Value::Null), "{}"),
+        ("heartbeat", Call(Value::Null), "true"),
+        ("introduce", Call(Value::Null), r#"{"#),
+    ];
+    let closed = ["links", "members", "presence", "fabric"];
+    rows.extend(closed.map(|name| (name, Call(Value::Null), FORBIDDEN)));
+    let of_hubs = [
+        "add", "batches", "enqueue", "find", "history", "log", "pause", "queues", "results",
+        "retry", "schedule", "select",
+    ];
+    rows.extend(of_hubs.map(|name| (name, Call(selection.clone()), NO_HUB)));
+    rows
+}
+
+async fn outcome(bob: &NApp, name: &str, sent: Sent, key: &str) -> String {
+    let name = format!("NApp.{name}");
+    let result: Result<Value, _> = match sent {
+        Sent::Call(argument) => bob.request("server", &name, &argument).await,
+        Sent::Job(argument) => {
+            bob.run("server", &name, &argument)
+                .key(key)
+                .await
+                .unwrap()
+                .response()
+                .await
+        }
+    };
+    result.map_or_else(|error| error.to_string(), |value| value.to_string())
+}
+
+async fn interfere(bob: &NApp, victim: &Victim) {
+    let mut wrong = Vec::new();
+    for (name, sent, expected) in rows(victim) {
+        let outcome = outcome(bob, name, sent, &victim.key).await;
+        if !outcome.starts_with(expected)
+            || outcome.contains("ann/")
+            || outcome.contains("user:ann")
+        {
+            wrong.push(format!("{name}: {outcome}"));
+        }
+    }
+    assert_eq!(wrong, [""; 0], "against `{}`", victim.name);
+    // It leaves an outcome under the second user's own key, so it comes after the rows.
+    let abort = json!([{"name": victim.name, "mode": "abort", "id": victim.id.to_string()}, null]);
+    let aborted = outcome(bob, "resubmit", Sent::Job(abort), &victim.key).await;
+    assert!(!aborted.contains("user:ann"), "{aborted}");
+
+    let input = Signal::Normal(nacp::Payload::new("bob's").unwrap());
+    for signal in [input, Signal::Pause, Signal::Resume, Signal::Abort] {
+        bob.signal("server", victim.id.clone(), signal)
+            .await
+            .unwrap();
+    }
+    let id = &victim.id;
+    for pattern in [
+        "*".to_owned(),
+        format!("nacp:event:{id}:*"),
+        format!("nacp:ability:{id}:*"),
+        format!("*:*:{id}:*"),
+    ] {
+        let refusal = bob.subscribe("server", &pattern).await.unwrap_err();
+        assert!(refusal.to_string().contains("forbidden"), "{refusal}");
+    }
+}
+
+/// Cancels every stream id that the first user can have (specification, 17.2).
+async fn cancel_streams(bob: &NApp) {
+    let _own = bob
+        .run("server", "echo", &())
+        .open::<u32, u32>()
+        .await
+        .unwrap();
+    let segment = MessageId::sequenced((1 << MessageId::SEQUENCE_BITS) - 1, 1);
+    for stream in 0..64_u64 {
+        let header = bytes::Bytes::from([&[16][..], &stream.to_be_bytes(), &[0; 16]].concat());
+        let cancel = Signal::Normal(nacp::Payload::new(&header).unwrap());
+        bob.signal("server", segment.clone(), cancel).await.unwrap();
+    }
+}
+
+async fn check_matrix(peer: &str) {
+    let site = Site::default();
+    let _gateway = site
+        .app("gateway")
+        .gateway()
+        .listen("gateway")
+        .start()
+        .await
+        .unwrap();
+    let (started, mut calls) = mpsc::unbounded_channel();
+    let level = site.level.clone();
+    let wait = move |ctx: AbilityContext, (): ()| {
+        started.send(ctx.request_id().clone()).unwrap();
+        let mut level = level.subscribe();
+        async move { Out::Ok(level.changed().await.is_ok()) }
+    };
+    let server = site
+        .server()
+        .ability("wait", wait)
+        .cancel_abandoned()
+        .start()
+        .await
+        .unwrap();
+    server.connect("gateway@gateway").await.unwrap();
+    let [ann, bob] = [
+        site.unconnected("ann/1", "ann").await,
+        site.unconnected("bob/1", "bob").await,
+    ];
+    for page in [&ann, &bob] {
+        page.app.connect(format!("{peer}@{peer}")).await.unwrap();
+    }
+
+    let run = |name| ann.app.run("server", name, &());
+    let call = tokio::spawn(ann.app.request::<bool>("server", "wait", &()).into_future());
+    let jobs = [
+        run("export").await,
+        run("single").key("running").await,
+        run("single").key("queued").await,
+    ];
+    let (mut input, mut output, _stream) = run("echo").open::<u32, u32>().await.unwrap();
+    let mut watch: Watch<u32> = Client::new(&ann.app, "server").watch("level", &());
+    assert_eq!(watch.recv().await, Ok(0));
+    let mut finished = run("whoami").key("finished").await.unwrap();
+    assert_eq!(finished.response::<String>().await.unwrap(), "user:ann");
+
+    let unfinished = async || {
+        Vec::from_iter(
+            ann.app
+                .jobs("server")
+                .await
+                .unwrap()
+                .into_iter()
+                .map(|it| (it.id, it.name, it.key, it.state)),
+        )
+    };
+    let before = unfinished().await;
+    assert_eq!(before.len(), 5);
+    let others = [
+        (calls.recv().await.unwrap(), "wait".into(), None),
+        (finished.id(), "whoami".into(), Some("finished".into())),
+    ];
+    for (id, name, key) in before
+        .iter()
+        .cloned()
+        .map(|(id, name, key, _)| (id, name, key))
+        .chain(others)
+    {
+        let key = key.unwrap_or_else(|| "none".into());
+        interfere(&bob.app, &Victim { id, name, key }).await;
+    }
+    cancel_streams(&bob.app).await;
+    settle().await;
+
+    assert_eq!(unfinished().await, before);
+    site.level.send_replace(1);
+    assert_eq!((call.await.unwrap(), watch.recv().await), (Ok(true), Ok(1)));
+    input.send(7).await.unwrap();
+    assert_eq!(output.recv().await.unwrap(), Some(7));
+    for job in jobs {
+        assert_eq!(finish(job.unwrap()).await.unwrap(), "user:ann done");
+    }
+    let mut again = ann.app.join("server", "whoami", "finished").await.unwrap();
+    assert_eq!(again.response::<String>().await.unwrap(), "user:ann");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_user_neither_sees_nor_disturbs_any_request() {
+    check_matrix("server").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_same_holds_behind_a_gateway() {
+    check_matrix("gateway").await;
+}
+
+/// Collects what follows `"NApp.` in the source, except the prefixes of keys.
+fn find_built_ins(path: &Path, names: &mut BTreeSet<String>) {
+    if path.is_dir() {
+        return fs::read_dir(path)
+            .unwrap()
+            .for_each(|entry| find_built_ins(&entry.unwrap().path(), names));
+    }
+    for rest in fs::read_to_string(path).unwrap().split("\"NApp.").skip(1) {
+        names.extend(
+            rest.split('"')
+                .next()
+                .filter(|name| !name.is_empty() && !name.contains(':'))
+                .map(str::to_owned),
+        );
+    }
+}
+
+#[test]
+fn every_built_in_has_a_row() {
+    let mut in_source = BTreeSet::new();
+    for folder in [
+        "src",
+        "nacp-proto/src",
+        "nacp-link/src",
+        "nacp-jobs/src",
+        "nacp-runtime/src",
+    ] {
+        find_built_ins(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join(folder),
+            &mut in_source,
+        );
+    }
+    let victim = Victim {
+        id: MessageId::sequenced(0, 0),
+        name: String::new(),
+        key: String::new(),
+    };
+    assert_eq!(
+        BTreeSet::from_iter(rows(&victim).into_iter().map(|row| row.0.to_owned())),
+        in_source
+    );
+}

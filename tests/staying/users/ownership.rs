@@ -1,0 +1,167 @@
+//! Whose jobs, keys and limits they are (specification, 20.1 and 20.2).
+
+use nacp::JobStore;
+use nacp::auth::{Allowed, Grants};
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_key_is_shared_by_the_tabs_of_one_user_and_by_nobody_else() {
+    let site = Site::default();
+    let _server = site.server().start().await.unwrap();
+    let first = site.page("tab-1", "ann").await;
+    let _job = first.export("report").await;
+    first.app.terminate().await;
+
+    // One has the first tab's id, and the other calls itself `ann`.
+    for (name, cookie, result) in [("tab-1", "bob", "user:bob done"), ("ann", "-", "ann done")] {
+        let other = site.page(name, cookie).await;
+        assert_eq!(other.keys().await, [""; 0]);
+        assert_eq!(finish(other.export("report").await).await.unwrap(), result);
+    }
+    let reloaded = site.page("tab-2", "ann").await;
+    let listed = reloaded.app.jobs("server").await.unwrap();
+    let input = Signal::Normal(nacp::Payload::new("steered").unwrap());
+    reloaded
+        .app
+        .steer("server", &listed[0].id, input)
+        .await
+        .unwrap();
+    assert_eq!(
+        reloaded
+            .export("report")
+            .await
+            .response::<String>()
+            .await
+            .unwrap(),
+        "user:ann steered"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_admission_is_refused_if_its_user_would_be_ambiguous() {
+    let site = Site::default();
+    let server = site.server().start().await.unwrap();
+    let billing = site.app("billing").listen("billing").start().await.unwrap();
+    server.connect("billing@billing").await.unwrap();
+    billing.terminate().await;
+    let longest: &str = "x".repeat(251).leak();
+    for (name, cookie) in [("user:ann", "-"), ("billing", "bob"), ("tab", longest)] {
+        let refusal = site
+            .unconnected(name, cookie)
+            .await
+            .app
+            .connect("server@server")
+            .await
+            .unwrap_err();
+        assert!(refusal.to_string().contains("unauthorized"), "{refusal}");
+    }
+    assert_eq!(
+        site.page("user:ann", "bob")
+            .await
+            .whoami("key")
+            .await
+            .unwrap(),
+        "user:bob"
+    );
+    assert_eq!(
+        site.page("tab", &longest[1..])
+            .await
+            .whoami("key")
+            .await
+            .unwrap()
+            .len(),
+        255
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_tabs_of_a_user_share_the_limit_on_jobs() {
+    let site = Site::default();
+    let _server = site.server().max_jobs_per_caller(1).start().await.unwrap();
+    let [first, second] = [
+        site.page("tab-1", "ann").await,
+        site.unconnected("tab-2", "ann").await,
+    ];
+    second.app.connect("server@server").await.unwrap();
+    let job = first.export("one").await;
+    assert_eq!(
+        second.whoami("two").await.unwrap_err().why(),
+        Some("limit-reached")
+    );
+    assert_eq!(
+        site.page("tab-3", "bob").await.whoami("two").await.unwrap(),
+        "user:bob"
+    );
+    finish(job).await.unwrap();
+    assert_eq!(second.whoami("two").await.unwrap(), "user:ann");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_with_many_tabs_evicts_only_its_own_outcomes() {
+    let site = Site::default();
+    let _server = site.server().max_results(3).start().await.unwrap();
+    let ann = site.page("tab", "ann").await;
+    ann.whoami("kept").await.unwrap();
+    for name in ["a", "b", "c", "d"] {
+        site.page(name, "bob").await.whoami(name).await.unwrap();
+    }
+    let mut kept = ann.app.join("server", "whoami", "kept").await.unwrap();
+    assert_eq!(kept.response::<String>().await.unwrap(), "user:ann");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_job_keeps_its_user_and_one_from_before_isolation_has_none() {
+    let (site, folder) = (Site::default(), tempfile::tempdir().unwrap());
+    let store = JobStore::open(folder.path().join("jobs")).unwrap();
+    let grants = Grants::new(Allowed::default().run("*").private_keys());
+    grants.set(id("user:root"), Allowed::everything());
+    let start = async |server: Builder| {
+        server
+            .rights(grants.clone())
+            .jobs(store.clone())
+            .start()
+            .await
+            .unwrap()
+    };
+    let submit_and_stop = async |server: NApp, name, cookie, key| {
+        let page = site.page(name, cookie).await;
+        let _job = page.export(key).await;
+        page.app.terminate().await;
+        server.drain(Duration::from_secs(10)).await;
+    };
+    submit_and_stop(
+        start(site.shared_server("server")).await,
+        "user:ann",
+        "bob",
+        "planted",
+    )
+    .await;
+    submit_and_stop(start(site.server()).await, "tab-1", "ann", "report").await;
+
+    let _server = start(site.server()).await;
+    assert_eq!(site.page("tab-1", "bob").await.keys().await, [""; 0]);
+    assert_eq!(
+        site.page("tab-2", "root").await.keys().await,
+        ["planted", "report"]
+    );
+    let ann = site.page("tab-3", "ann").await;
+    assert_eq!(ann.keys().await, ["report"]);
+    let job = ann.app.join("server", "export", "report").await.unwrap();
+    assert_eq!(finish(job).await.unwrap(), "user:ann done");
+}
+
+#[tokio::test(start_paused = true)]
+async fn revising_the_policy_keeps_a_links_user() {
+    let site = Site::default();
+    let server = site
+        .server()
+        .policy(|_: &Applicant| nacp::Decision::Admit)
+        .start()
+        .await
+        .unwrap();
+    let device = site.page("device", "ann").await;
+    let job = device.app.run("server", "export", &()).await.unwrap();
+    assert_eq!(server.revise_policy().await, []);
+    assert_eq!(finish(job).await.unwrap(), "device done");
+}

@@ -1,0 +1,199 @@
+//! What needs an explicit right, and the settings under which isolation is refused (specification, 20.1.1 and 20.2).
+
+use nacp::auth::{Allowed, Grants, IsolationError};
+use nacp::{HubConfig, JobStore, StartError};
+use nacp_test_support::logs;
+use serde::de::IgnoredAny;
+
+use super::*;
+
+fn users() -> Allowed {
+    Allowed::default().call("*").run("*")
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_is_named_by_its_principal_and_a_wildcard_covers_no_built_in() {
+    let (site, grants) = (Site::default(), Grants::new(users()));
+    grants.set(id("user:root"), users().steer("*").call("NApp.links"));
+    grants.set(id("ops"), Allowed::everything());
+    let _server = site.server().rights(grants).start().await.unwrap();
+    let ann = site.page("tab", "ann").await;
+    let _job = ann.export("report").await;
+    let cases = [
+        ("a", "root", true),
+        ("ops", "-", true),
+        ("root", "-", false),
+        ("user:root", "bob", false),
+        ("ops", "bob", false),
+        ("b", "ops", false),
+    ];
+    for (name, cookie, is_operator) in cases {
+        let page = site.page(name, cookie).await;
+        let links = page
+            .app
+            .request::<IgnoredAny>("server", "NApp.links", &())
+            .await;
+        assert_eq!(
+            (page.keys().await.len(), links.is_ok()),
+            (is_operator.into(), is_operator),
+            "{name} as {cookie}"
+        );
+        page.app.terminate().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_right_to_events_does_not_cover_those_of_a_request() {
+    let site = Site::default();
+    let server = site
+        .server()
+        .rights(Grants::new(users().hear("*:*:*:*")))
+        .start()
+        .await
+        .unwrap();
+    let [ann, bob] = [site.page("a", "ann").await, site.page("b", "bob").await];
+    let job = ann.export("report").await;
+    let news = format!("news:of:{}:today", job.id());
+    let mut events = bob
+        .app
+        .subscribe("server", &format!("*:*:{}:*", job.id()))
+        .await
+        .unwrap();
+    finish(job).await.unwrap();
+    settle().await;
+    server.emit(&news, "public").unwrap();
+    assert_eq!(
+        events.next().await.unwrap().decode::<String>().unwrap(),
+        "public"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_gets_no_work_without_a_right_to_offer() {
+    let (site, grants) = (Site::default(), Grants::new(users()));
+    let server = site.server().rights(grants.clone()).start().await.unwrap();
+    let worker = site
+        .app("worker")
+        .auth("bob")
+        .ability("pay", async |_: AbilityContext, (): ()| Out::Ok(()));
+    let worker = worker.start().await.unwrap();
+    worker.connect("server@server").await.unwrap();
+    assert_eq!(
+        server.request_any::<()>("pay", &()).fail_fast().await,
+        Err(RequestError::NoWorker)
+    );
+    for (name, result) in [
+        ("worker", Err(RequestError::NoWorker)),
+        ("user:bob", Ok(())),
+    ] {
+        grants.set(id(name), users().offer("pay"));
+        server.revise_rights();
+        assert_eq!(server.request_any("pay", &()).fail_fast().await, result);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_app_that_the_server_has_addressed_without_an_admission_can_only_respond() {
+    let site = Site::default();
+    let _gateway = site
+        .app("gateway")
+        .gateway()
+        .listen("gateway")
+        .start()
+        .await
+        .unwrap();
+    let server = site.server().start().await.unwrap();
+    let stranger = site.unconnected("nobody", "-").await;
+    for app in [&server, &stranger.app] {
+        app.connect("gateway@gateway").await.unwrap();
+    }
+    assert_eq!(server.jobs("nobody").await, Ok(vec![]));
+    assert_eq!(
+        stranger.whoami("key").await.unwrap_err().why(),
+        Some("forbidden")
+    );
+    assert_eq!(
+        stranger.app.jobs("server").await.unwrap_err().why(),
+        Some("forbidden")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_that_takes_a_hubs_id_gets_nothing_of_its_attempts() {
+    let (site, grants) = (Site::default(), Grants::new(users()));
+    grants.set(id("user:hub"), users().run("NApp.attempt"));
+    let render = async |ctx: JobContext, (): ()| {
+        settle().await;
+        settle().await;
+        Out::Ok(ctx.checkpoint("secret").await?)
+    };
+    let _server = site
+        .server()
+        .rights(grants)
+        .job("render", render)
+        .start()
+        .await
+        .unwrap();
+    let hub = site.page("hub", "hub").await;
+    let attempt =
+        serde_json::json!([{"name": "render", "key": "film", "number": 1, "parts": 0}, null]);
+    let _attempt = hub
+        .app
+        .run("server", "NApp.attempt", &attempt)
+        .key("attempt")
+        .await
+        .unwrap();
+    assert_eq!(hub.keys().await, ["attempt"]);
+    hub.app.terminate_now();
+
+    let bob = site.page("hub", "bob").await;
+    assert_eq!(bob.keys().await, [""; 0]);
+    settle().await;
+    let received = || bob.app.link(&id("server")).unwrap().messages_in;
+    let before = received();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(received(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn isolation_is_refused_where_it_cannot_hold() {
+    let (site, folder) = (Site::default(), tempfile::tempdir().unwrap());
+    let store = JobStore::open(folder.path().join("hub")).unwrap();
+    for (builder, expected) in [
+        (site.app("server").isolate_users(), IsolationError::NoPolicy),
+        (
+            site.server().hub(store, HubConfig::default()),
+            IsolationError::Hub,
+        ),
+        (site.server().gateway(), IsolationError::Gateway),
+        (
+            site.server().rights(Grants::new(Allowed::everything())),
+            IsolationError::OpenRights,
+        ),
+    ] {
+        let error = builder.start().await.unwrap_err();
+        assert!(
+            matches!(error, StartError::Isolation(found) if found == expected),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_without_rights_or_isolation_warns_once_and_shares_the_jobs() {
+    logs::capture();
+    let site = Site::default();
+    for quiet in [
+        site.app("a"),
+        site.shared_server("b").isolate_users(),
+        site.shared_server("c").rights(Grants::default()),
+    ] {
+        quiet.start().await.unwrap();
+    }
+    assert_eq!(logs::count_logged("isolate_users"), 0);
+    let _server = site.shared_server("server").start().await.unwrap();
+    let ann = site.page("tab-1", "ann").await;
+    let _job = ann.export("report").await;
+    assert_eq!(site.page("tab-2", "bob").await.keys().await, ["report"]);
+    assert_eq!(logs::count_logged("isolate_users"), 1);
+}
