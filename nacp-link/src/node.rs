@@ -78,7 +78,8 @@ pub struct Node {
     /// Boxed, so that spare capacity costs little.
     peers: SlotMap<PeerId, Box<Peer>>,
     admission: Admission,
-    /// `None` unless the policy sets terms.
+    policy_sets_terms: bool,
+    /// `None` unless the policy sets terms, or has admitted an app behind a gateway.
     admitted: Option<Box<Admitted>>,
     dials: Dials,
     logins: Logins,
@@ -126,6 +127,7 @@ impl Node {
             out,
             peers: SlotMap::with_key(),
             admission: Admission::default(),
+            policy_sets_terms: false,
             admitted: None,
             dials: Dials::default(),
             logins: Logins::default(),

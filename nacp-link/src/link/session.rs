@@ -32,6 +32,8 @@ pub(crate) struct Session {
     generation: u32,
     /// Advances when everything received so far is known to come from the app's present or an earlier session.
     epoch: u32,
+    /// Whether the link exists because the policy has admitted the app, and not because we have addressed it.
+    began_with_admission: bool,
     /// Other connections that have registered as this app. They take over unless the present one answers a challenge.
     claims: Box<[PeerId]>,
     introduction: Introduction,
@@ -65,6 +67,7 @@ impl Session {
             displaced: None,
             generation: 0,
             epoch: 0,
+            began_with_admission: false,
             claims: Box::default(),
             introduction: Introduction::default(),
             current: None,
@@ -128,6 +131,14 @@ impl Session {
                 .get_or_insert_with(|| Box::new(CurrentMessages::ALL));
             current.read(instance, id, response);
         }
+    }
+
+    pub(crate) const fn begin_with_admission(&mut self) {
+        self.began_with_admission = true;
+    }
+
+    pub(crate) const fn began_with_admission(&self) -> bool {
+        self.began_with_admission
     }
 
     // ---- takeover

@@ -9,6 +9,7 @@ pub(super) use introductions::{INTRODUCE, Introduced, Via};
 pub(super) use links::Links;
 
 use super::*;
+use crate::out::is_aside;
 use crate::peer::RECEIPT;
 use crate::report::Reason;
 use crate::{Admittance, Undelivered};
@@ -101,20 +102,21 @@ impl Node {
             }
             return None;
         }
+        let is_on_route = known.is_some_and(|link| link.peer() == Some(peer));
+        let needs_admission = |key| self.needs_admission(key);
+        let is_unadmitted = !is_on_route && self.links.key(from).is_some_and(needs_admission);
         let needs_no_route = match decoded.body() {
             Some(Body::Ack { .. }) => known.is_some(),
             Some(Body::Response(response)) => known.is_some_and(|link| {
-                is_no_route(&response.outcome)
+                is_no_route(&response.outcome) && (is_aside(id) || !is_unadmitted)
                     || link.session().introduction().is_ours(&response.parent_id)
             }),
             Some(_) | None => false,
         };
         // To preserve order, a native app's messages count only on the agreed route. Their ids identify them.
-        let is_on_route = known.is_some_and(|link| link.peer() == Some(peer));
         let is_native =
             id.sequence().is_some() && !known.is_some_and(|link| link.session().is_foreign());
-        let has_terms = || self.links.key(from).is_some_and(|key| self.has_terms(key));
-        if !is_on_route && !needs_no_route && (is_native || has_terms()) {
+        if !is_on_route && !needs_no_route && (is_native || is_unadmitted) {
             let asks = matches!(
                 decoded.body(),
                 Some(Body::Request { .. } | Body::Signal { .. } | Body::Subscribe { .. })

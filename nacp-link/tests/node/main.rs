@@ -36,6 +36,7 @@ mod parts;
 mod poison;
 mod presence;
 mod progress;
+mod readmission;
 mod register_accepting;
 mod register_dialling;
 mod register_policy;

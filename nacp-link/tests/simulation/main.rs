@@ -22,6 +22,7 @@ mod checks;
 mod enumeration;
 mod neighbour;
 mod plan;
+mod policy;
 mod run;
 mod settle;
 mod terms;

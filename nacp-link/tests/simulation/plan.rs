@@ -224,6 +224,11 @@ impl Plan {
         self.seed % 7 == 5
     }
 
+    /// Whether policies refuse honest apps at times.
+    pub(crate) const fn revokes(&self) -> bool {
+        self.seed % 5 == 2
+    }
+
     /// From here on nothing breaks any more.
     pub(crate) fn healed(&self) -> Duration {
         let is_poison = |(_, step): &(Duration, Step)| matches!(step, Step::Poison { .. });

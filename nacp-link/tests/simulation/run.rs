@@ -15,6 +15,7 @@ use nacp_test_support::link::{
 use super::checks::{Checks, Kind, Life, Sent, Stream};
 use super::neighbour::Neighbour;
 use super::plan::{Host, MAX_REQUESTS, MAX_SUBSCRIPTIONS, Plan, Step, name};
+use super::policy::Access;
 
 /// Something that is to happen.
 #[derive(Debug)]
@@ -92,6 +93,7 @@ pub(crate) struct Run {
     served: HashMap<(Life, RunningId), usize>,
     /// The principal whose requests each link has carried.
     pub(super) principals: HashMap<(Life, AppId), u64>,
+    pub(super) access: HashMap<(Life, Host), Access>,
     neighbour: Option<Neighbour>,
 }
 
@@ -120,6 +122,7 @@ impl Run {
             hits: HashMap::new(),
             served: HashMap::new(),
             principals: HashMap::new(),
+            access: HashMap::new(),
             neighbour: plan
                 .neighbour
                 .map(|visits| Neighbour::new(plan.seed, visits)),
@@ -217,6 +220,7 @@ impl Run {
             Event::Authorize(asked) => {
                 let now = self.world.now();
                 let verdict = self.verdict(&asked);
+                self.record_verdict(host, &asked, verdict);
                 if self.plan.has_terms() {
                     let terms = self.terms(&asked);
                     self.world
@@ -292,7 +296,9 @@ impl Run {
                 let (at, state) = (self.world.at(), change.state);
                 self.checks
                     .link(life, (host, other), (state, change.cause), at);
-                if state != LinkState::Online {
+                if state == LinkState::Online {
+                    self.check_admitted(host, other, self.seen[host][0]);
+                } else {
                     self.connect_again(host, other);
                 }
             }
@@ -304,7 +310,7 @@ impl Run {
     fn verdict(&self, asked: &Authorize) -> Verdict {
         let is_proven = asked.gateway.is_some() || asked.auth == Some(secret(&asked.app));
         match self.host_of(&asked.app) {
-            Some(_) if !is_proven => Verdict::Refuse,
+            Some(_) if !is_proven || self.is_revoked(asked) => Verdict::Refuse,
             _ => Verdict::Admit,
         }
     }
@@ -539,6 +545,7 @@ impl Run {
         }
         let number = self.checks.sent.len();
         self.note(|| format!("{} sends {}: #{number} {kind:?}", name(from), name(to)));
+        self.record_send(from, to);
         let evicted = self.evictions(from);
         let token = send(&mut self.world, format!("#{number}"));
         self.check_evictions(from, evicted);

@@ -144,9 +144,9 @@ impl Node {
             native,
             ..
         } = introduced;
-        let (app, has_terms) = (introduced.app.clone(), self.admitted.is_some());
+        let (app, has_terms) = (introduced.app.clone(), self.policy_sets_terms);
         if let Some(id) = self.admission.hold_introduction(introduced, has_terms) {
-            self.ask_about_relayed(id, (gateway, peer), app, native);
+            self.ask_about_relayed(id, (gateway, peer), app, Some(native));
         }
     }
 
@@ -155,14 +155,14 @@ impl Node {
         id: AuthorizeId,
         (gateway, peer): (LinkKey, PeerId),
         app: AppId,
-        native: Native,
+        native: Option<Native>,
     ) {
         let Some(gateway) = self.links.get(gateway) else {
             self.admission.take(id);
             return;
         };
         let info = PeerInfo {
-            native: Some(native),
+            native,
             ..PeerInfo::default()
         };
         let authorize = Authorize {
@@ -219,10 +219,8 @@ impl Node {
             Some(Pending::Introduction(introduced)) if verdict == Verdict::Refuse => {
                 self.introducer_refused(introduced)
             }
-            Some(Pending::Responder(key, _))
-                if verdict == Verdict::Refuse && self.has_terms(key) => {}
             Some(Pending::Responder(key, via)) if verdict == Verdict::Refuse => {
-                self.responder_admitted(key, via, &Terms::default())
+                self.responder_refused(key, via)
             }
             // The introduction is retried.
             Some(Pending::Introduction(_) | Pending::Responder(..)) if is_deferred => {}
@@ -320,9 +318,13 @@ impl Node {
         self.drop_if_displaced(app, native);
         self.finish_leaving(app);
         self.drop_denied_link(peer, app);
+        let is_new = self.links.key(app).is_none();
         let Some(key) = self.open_link(app, true) else {
             return self.refuse_applicant(peer, Reason::LimitReached);
         };
+        if is_new {
+            self.require_admission(key);
+        }
         let Some(known) = self.peers.get_mut(peer) else {
             return;
         };

@@ -46,8 +46,8 @@ impl Admission {
         self.pending.insert(Pending::Register(peer))
     }
 
-    /// Returns an id if the policy must be asked. An app has one pending decision, which applies to its newest introduction.
-    /// With `has_terms` it has one for each process and gateway, since those may differ in their principal.
+    /// Returns an id if the policy must be asked. An app has one pending decision for each gateway, which applies to its newest
+    /// introduction. With `has_terms` it has one for each process too, since those may differ in their principal.
     pub(super) fn hold_introduction(
         &mut self,
         new: Introduced,
@@ -56,6 +56,7 @@ impl Admission {
         for pending in self.pending.values_mut() {
             if let Pending::Introduction(held) = pending
                 && held.app == new.app
+                && held.gateway == new.gateway
                 && (!has_terms || held.via() == new.via())
             {
                 if !new.stamp.is_before(&held.stamp) {

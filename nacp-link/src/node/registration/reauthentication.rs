@@ -77,11 +77,13 @@ impl Node {
             // The credential may be a ticket that is valid only once.
             self.restart_dial(dial);
         }
+        let is_guest = self.is_guest(key);
         self.drop_link(key, Cause::UserChanged);
-        if self.is_running() {
-            // The new user's requests wait for it, instead of finding no route.
-            self.open_link(app, dial.is_some());
-        }
+        // The new user's requests wait for this link, instead of finding no route.
+        match dial {
+            Some(_) => self.open_link(app, true),
+            None => self.reopen_link(app, is_guest),
+        };
         true
     }
 

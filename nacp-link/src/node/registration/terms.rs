@@ -9,6 +9,7 @@ impl Node {
     ///
     /// The policy is then asked each time a native app comes online through a gateway, also if this node addressed it first.
     pub fn enable_terms(&mut self) {
+        self.policy_sets_terms = true;
         self.admitted.get_or_insert_default();
     }
 
@@ -55,14 +56,18 @@ impl Node {
     }
 
     pub(crate) fn apply_terms(&mut self, key: LinkKey, mut terms: Terms) {
-        if let Some((admitted, link)) = self.admitted.as_mut().zip(self.links.get_mut(key)) {
+        if let Some(link) = self.links.get_mut(key) {
             link.set_user(terms.user.take());
-            admitted.apply(key, terms);
+        }
+        match &mut self.admitted {
+            Some(admitted) if self.policy_sets_terms => admitted.apply(key, terms),
+            Some(admitted) => admitted.remove(key),
+            None => {}
         }
     }
 
     /// Returns whether a link has a principal, a value or a user, which an app must not obtain without the policy.
-    pub(crate) fn has_terms(&self, key: LinkKey) -> bool {
+    fn has_terms(&self, key: LinkKey) -> bool {
         let admitted = self.admitted.as_ref();
         admitted.is_some_and(|all| all.principal(key).is_some() || all.value(key).is_some())
             || self
@@ -74,13 +79,14 @@ impl Node {
     /// A link that was never online belongs to no one yet, unless it has a user.
     fn is_other_principal(&self, key: LinkKey, terms: &Terms) -> bool {
         let both = self.admitted.as_ref().zip(self.links.get(key));
-        both.is_some_and(|(admitted, link)| {
-            let is_other_user = link.user() != terms.user.as_ref();
-            match link.session().is_identified() {
-                true => is_other_user || admitted.principal(key) != terms.principal.as_ref(),
-                false => is_other_user && link.user().is_some(),
-            }
-        })
+        let Some((admitted, link)) = both.filter(|_| self.policy_sets_terms) else {
+            return false;
+        };
+        let is_other_user = link.user() != terms.user.as_ref();
+        match link.session().is_identified() {
+            true => is_other_user || admitted.principal(key) != terms.principal.as_ref(),
+            false => is_other_user && link.user().is_some(),
+        }
     }
 
     /// Drops an app's link unless it may continue on these terms. Returns whether it did.
@@ -122,9 +128,45 @@ impl Node {
 
     // ---- behind a gateway
 
+    /// Marks a link that the app has opened, if there is a policy.
+    pub(crate) fn require_admission(&mut self, key: LinkKey) {
+        if self.config.admittance == Admittance::Ask
+            && let Some(link) = self.links.get_mut(key)
+        {
+            link.session_mut().begin_with_admission();
+        }
+    }
+
+    /// Returns whether only the policy has let the app in: we have neither addressed it first nor dialled it.
+    pub(crate) fn is_guest(&self, key: LinkKey) -> bool {
+        self.links.get(key).is_some_and(|link| {
+            link.session().began_with_admission() && !self.gateways.is_chosen(link.app())
+        })
+    }
+
+    /// Returns whether a refusal keeps the link from coming online through a gateway (specification, 10.2).
+    pub(crate) fn needs_admission(&self, key: LinkKey) -> bool {
+        self.is_guest(key) || self.has_terms(key)
+    }
+
+    /// Returns whether the policy is asked even though we are introducing ourselves.
+    pub(crate) fn always_asks(&self, key: LinkKey) -> bool {
+        self.policy_sets_terms || self.is_guest(key)
+    }
+
+    /// Opens the successor of a link that the app's response has ended. That does not count as addressing the app.
+    pub(crate) fn reopen_link(&mut self, app: &AppId, is_guest: bool) -> Option<LinkKey> {
+        let key = self.find_or_open_link(app).ok()?;
+        if is_guest {
+            self.require_admission(key);
+        }
+        Some(key)
+    }
+
     /// Keeps the policy's terms until the process comes online. Returns `false` if it will need a new link.
     pub(crate) fn offer_terms(&mut self, key: LinkKey, via: Via, terms: &Terms) -> bool {
-        if let Some(admitted) = &mut self.admitted {
+        if self.always_asks(key) {
+            let admitted = self.admitted.get_or_insert_default();
             admitted.set_offer(key, via, terms.clone());
         }
         self.fix_user(key, terms);
@@ -139,41 +181,39 @@ impl Node {
         gateway: LinkKey,
         native: Option<Native>,
     ) -> bool {
-        let Some((admitted, key)) = self.admitted.as_ref().zip(self.links.key(app)) else {
+        let Some(key) = self.links.key(app).filter(|key| self.always_asks(*key)) else {
             return true;
         };
-        let via = native.map(|Native { instance, .. }| Via { gateway, instance });
-        let offer = via.and_then(|via| admitted.offer(key, via)).cloned();
-        if let Some(native) = native.filter(|_| offer.is_none()) {
+        let instance = native.map(|native| native.instance);
+        let (via, is_guest) = (Via { gateway, instance }, self.is_guest(key));
+        let admitted = self.admitted.as_ref();
+        let offer = admitted.and_then(|all| all.offer(key, via)).cloned();
+        if offer.is_none() && (native.is_some() || is_guest) {
             if let Some(link) = self.links.get_mut(key) {
                 link.session_mut().introduction_mut().disregard_response();
             }
             self.take_offline(key, Cause::Reintroduced);
-            self.authorize_responder(key, gateway, native);
+            self.authorize_responder(key, via, native);
             return false;
         }
         // A foreign app has no terms, because another process could replace it unnoticed.
-        let terms = offer.unwrap_or_default();
+        let terms = native.and(offer).unwrap_or_default();
         if !self.drop_if_other_principal(app, &terms) {
             self.apply_terms(key, terms);
             return true;
         }
-        if let Ok(key) = self.find_or_open_link(app) {
-            if let Some(via) = via {
-                self.offer_terms(key, via, &terms);
-            }
+        if let Some(key) = self.reopen_link(app, is_guest) {
+            self.offer_terms(key, via, &terms);
             self.send_introduction(key, Some(gateway));
         }
         false
     }
 
-    fn authorize_responder(&mut self, key: LinkKey, gateway: LinkKey, native: Native) {
-        let instance = native.instance;
+    fn authorize_responder(&mut self, key: LinkKey, via: Via, native: Option<Native>) {
+        let gateway = via.gateway;
         if let Some(app) = self.links.get(key).map(|link| link.app().clone())
             && let Some(peer) = self.links.own_peer(gateway)
-            && let Some(id) = self
-                .admission
-                .hold_responder(key, Via { gateway, instance })
+            && let Some(id) = self.admission.hold_responder(key, via)
         {
             self.ask_about_relayed(id, (gateway, peer), app, native);
         }
@@ -189,13 +229,24 @@ impl Node {
         }
     }
 
+    pub(super) fn responder_refused(&mut self, key: LinkKey, via: Via) {
+        if !self.needs_admission(key) {
+            self.responder_admitted(key, via, &Terms::default());
+        }
+    }
+
     /// An app that we have addressed needs no admission (specification, 10.2), unless its link has terms.
     pub(super) fn introducer_refused(&mut self, introduced: Introduced) {
         if let Some(admitted) = &mut self.admitted
             && let Some(key) = self.links.key(&introduced.app)
         {
             admitted.withdraw_offers(key);
-            if self.is_introducing(key) && !self.has_terms(key) {
+            if self.needs_admission(key) {
+                // Its messages would pass for those of the process that was admitted on this route.
+                if self.links.get(key).and_then(Link::gateway) == Some(introduced.gateway) {
+                    self.take_offline(key, Cause::Reintroduced);
+                }
+            } else if self.policy_sets_terms && self.is_introducing(key) {
                 return self.accept_introduction(introduced, Terms::default());
             }
         }

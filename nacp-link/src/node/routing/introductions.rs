@@ -26,7 +26,8 @@ pub(crate) struct Introduced {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Via {
     pub(crate) gateway: LinkKey,
-    pub(crate) instance: Instance,
+    /// `None` for a foreign app.
+    pub(crate) instance: Option<Instance>,
 }
 
 impl Node {
@@ -97,7 +98,7 @@ impl Node {
         if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
-        } else if self.is_introducing(key) && self.admitted.is_none() {
+        } else if self.is_introducing(key) && !self.always_asks(key) {
             self.accept_introduction(introduced, Terms::default());
         } else {
             self.admit_introduced(introduced);
@@ -121,9 +122,13 @@ impl Node {
             stamp,
             ..
         } = &introduced;
+        let is_new = self.links.key(app).is_none();
         let Ok(key) = self.find_or_open_link(app) else {
             return;
         };
+        if is_new {
+            self.require_admission(key);
+        }
         let link = self.links.get_mut(key);
         let Some(link) = link.filter(|link| link.own_peer().is_none()) else {
             return;
@@ -284,8 +289,9 @@ impl Node {
         {
             return;
         }
+        let is_guest = self.is_guest(key);
         if self.drop_if_displaced(&app, info.native) {
-            if let Ok(key) = self.find_or_open_link(&app) {
+            if let Some(key) = self.reopen_link(&app, is_guest) {
                 self.send_introduction(key, Some(gateway));
             }
         } else if let Some(link) = self.links.get_mut(key) {
@@ -356,7 +362,7 @@ impl Introduced {
     pub(crate) const fn via(&self) -> Via {
         Via {
             gateway: self.gateway,
-            instance: self.native.instance,
+            instance: Some(self.native.instance),
         }
     }
 

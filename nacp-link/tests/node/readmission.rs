@@ -1,0 +1,185 @@
+//! A link that began with an admission needs another to continue through a gateway (specification, 10.2).
+
+use nacp_link::{Admittance, Event, LinkState, Verdict};
+use nacp_proto::{Body, Decl, Payload, RequestKind, Response, Signal};
+use nacp_test_support::link::{Hand, World, app, id, ms, payload, quiet, secs};
+
+const SERVER: usize = 0;
+const CLIENT: usize = 1;
+const GATEWAY: usize = 2;
+
+fn start(has_terms: bool) -> World {
+    let server = quiet("s").admittance(Admittance::Ask);
+    let mut world = World::with([server, quiet("c"), quiet("g").is_gateway(true)]);
+    if has_terms {
+        world.node(SERVER).enable_terms();
+    }
+    set_verdict(&mut world, Verdict::Admit);
+    world
+}
+
+fn set_verdict(world: &mut World, verdict: Verdict) {
+    world.sites[SERVER].verdict = Some(verdict);
+}
+
+/// Sends a message of `c` with a foreign id.
+fn relay(world: &mut World, gateway: &Hand, body: Body) {
+    let id = id(&format!("foreign-{}", world.fresh_id()));
+    gateway.say_as(world, id, &app("c"), &app("s"), body);
+    world.run();
+}
+
+fn answer_introduction(world: &mut World, gateway: &Hand, answer: Payload) {
+    let response = Response::ok(gateway.last_id(world, "introduce"), answer);
+    relay(world, gateway, Body::Response(response));
+}
+
+fn introduce(world: &mut World, gateway: &Hand, client: &Hand) {
+    let body = Body::Request {
+        kind: RequestKind::Ability,
+        target: Some("NApp.introduce".into()),
+        payload: client.info().native.unwrap().to_payload(),
+        options: None,
+    };
+    relay(world, gateway, body);
+}
+
+fn signal(label: &str) -> Body {
+    Body::Signal {
+        parent_id: id("run"),
+        signal: Signal::Normal(payload(label)),
+    }
+}
+
+/// Returns a gateway, and a client that was admitted and has lost its connection.
+fn lose_client(world: &mut World) -> (Hand, Hand) {
+    let (gateway, client) = (world.chosen(SERVER, "g", true), world.native(SERVER, "c"));
+    client.hang_up(world);
+    world.advance(ms(1));
+    (gateway, client)
+}
+
+#[test]
+fn neither_a_revoked_app_nor_its_namesake_resumes_until_it_is_admitted() {
+    for case in 0..8 {
+        let [has_terms, is_direct, is_namesake] = [1, 2, 4].map(|bit| case & bit != 0);
+        let mut world = start(has_terms);
+        world.link(SERVER, GATEWAY);
+        let wire = world.link(CLIENT, if is_direct { SERVER } else { GATEWAY });
+        world.signal(CLIENT, "s", "early");
+        world.run();
+        set_verdict(&mut world, Verdict::Refuse);
+        world.cut(wire);
+        world.run();
+        world.signal(SERVER, "c", "private");
+        if is_namesake {
+            world.restart(CLIENT, quiet("c"), [9; 32]);
+        }
+        world.link(CLIENT, GATEWAY);
+        world.signal(CLIENT, "s", "late");
+        world.advance(secs(20));
+        assert_eq!(world.handled(CLIENT), [""; 0], "{case}");
+        assert_eq!(world.handled(SERVER), ["early"], "{case}");
+        set_verdict(&mut world, Verdict::Admit);
+        world.advance(secs(20));
+        assert_eq!(world.handled(CLIENT), ["private"], "{case}");
+        assert_eq!(world.handled(SERVER), ["early", "late"], "{case}");
+    }
+}
+
+#[test]
+fn an_app_that_we_addressed_first_or_dialled_needs_no_admission() {
+    for case in 0..4 {
+        let [has_terms, is_dialled] = [1, 2].map(|bit| case & bit != 0);
+        let mut world = start(has_terms);
+        world.link(SERVER, GATEWAY);
+        world.link(CLIENT, GATEWAY);
+        if !is_dialled {
+            world.signal(SERVER, "c", "first");
+            world.run();
+        }
+        let wire = world.link(CLIENT, SERVER);
+        if is_dialled {
+            let now = world.now();
+            world.node(SERVER).connect(now, Some(app("c")), None, None);
+        }
+        set_verdict(&mut world, Verdict::Refuse);
+        world.cut(wire);
+        let token = world.signal(SERVER, "c", "second");
+        world.advance(secs(2));
+        assert_eq!(world.outcome(SERVER, token), "delivered", "{case}");
+    }
+}
+
+#[test]
+fn an_app_that_answers_as_a_foreign_one_is_put_to_the_policy() {
+    for (verdict, handled) in [(Verdict::Refuse, &[][..]), (Verdict::Admit, &["after"])] {
+        let mut world = start(false);
+        let (gateway, _) = lose_client(&mut world);
+        set_verdict(&mut world, verdict);
+        relay(&mut world, &gateway, signal("before"));
+        for _ in 0..2 {
+            answer_introduction(&mut world, &gateway, Decl::default().to_payload());
+        }
+        relay(&mut world, &gateway, signal("after"));
+        assert_eq!(world.handled(SERVER), handled);
+    }
+}
+
+#[test]
+fn the_link_that_replaces_a_displaced_one_needs_admission_too() {
+    let mut world = start(false);
+    let (gateway, first) = lose_client(&mut world);
+    let mut second = world.hand(SERVER, "c");
+    second.restart();
+    second.come(&mut world);
+    second.hang_up(&mut world);
+    world.advance(ms(1));
+    for _ in 0..4 {
+        answer_introduction(&mut world, &gateway, first.info().to_introduction());
+        set_verdict(&mut world, Verdict::Refuse);
+    }
+    assert_eq!(world.state(SERVER, "c"), Some(LinkState::Offline));
+}
+
+#[test]
+fn a_refused_introduction_on_the_links_route_takes_it_offline() {
+    let mut world = start(false);
+    let (gateway, mut client) = lose_client(&mut world);
+    answer_introduction(&mut world, &gateway, client.info().to_introduction());
+    answer_introduction(&mut world, &gateway, client.info().to_introduction());
+    relay(&mut world, &gateway, signal("admitted"));
+    set_verdict(&mut world, Verdict::Refuse);
+    client.restart();
+    introduce(&mut world, &gateway, &client);
+    relay(&mut world, &gateway, signal("refused"));
+    assert_eq!(world.handled(SERVER), ["admitted"]);
+}
+
+#[test]
+fn a_verdict_about_one_gateway_does_not_apply_to_another() {
+    let mut world = start(false);
+    world.sites[SERVER].verdict = None;
+    let client = world.hand(SERVER, "c");
+    for name in ["g", "h"] {
+        let gateway = world.chosen(SERVER, name, true);
+        introduce(&mut world, &gateway, &client);
+    }
+    let events = world.sites[SERVER].events.iter();
+    let asked = events.filter(|(_, event)| matches!(event, Event::Authorize(_)));
+    assert_eq!(asked.count(), 2);
+}
+
+#[test]
+fn an_app_that_is_not_admitted_cannot_fail_a_call_with_no_route() {
+    let mut world = start(false);
+    let gateway = world.chosen(SERVER, "g", true);
+    let wire = world.link(CLIENT, SERVER);
+    let token = world.request(SERVER, "c", "open");
+    world.run();
+    world.cut(wire);
+    let request = world.sites[SERVER].requests[&token].clone();
+    let response = Response::not_ok(request, "no-route");
+    relay(&mut world, &gateway, Body::Response(response));
+    assert_eq!(world.outcome(SERVER, token), "pending");
+}

@@ -1,0 +1,65 @@
+//! No route bypasses the policy (specification, 10.2).
+
+use nacp_link::{Authorize, Verdict};
+use nacp_test_support::link::app;
+
+use super::plan::{Host, name};
+use super::run::Run;
+
+/// What entitles an app to come online at one process through a gateway.
+#[derive(Debug, Default)]
+pub(super) struct Access {
+    /// Whether a message of the process has opened the link.
+    is_addressed: bool,
+    /// For each unused admission behind a gateway, how many events the node had told before it.
+    admissions: Vec<usize>,
+}
+
+impl Run {
+    fn access(&mut self, host: Host, of: Host) -> &mut Access {
+        self.access.entry((self.lives[host], of)).or_default()
+    }
+
+    fn has_link(&self, host: Host, to: Host) -> bool {
+        self.world.sites[host].node.link(&app(name(to))).is_some()
+    }
+
+    /// Until the faults end, some policies refuse the apps behind gateways for 20 s in every 40 s.
+    pub(super) fn is_revoked(&self, asked: &Authorize) -> bool {
+        let at = self.world.at();
+        let is_due = at < self.plan.healed() && at.as_secs() % 40 >= 20;
+        self.plan.revokes() && asked.gateway.is_some() && is_due
+    }
+
+    pub(super) fn record_send(&mut self, from: Host, to: Host) {
+        if !self.has_link(from, to) {
+            self.access(from, to).is_addressed = true;
+        }
+    }
+
+    pub(super) fn record_verdict(&mut self, host: Host, asked: &Authorize, verdict: Verdict) {
+        let Some(of) = self.host_of(&asked.app) else {
+            return;
+        };
+        let (has_link, told) = (self.has_link(host, of), self.world.sites[host].events.len());
+        let access = self.access(host, of);
+        access.is_addressed &= has_link;
+        if asked.gateway.is_some() && verdict == Verdict::Admit {
+            access.admissions.push(told);
+        }
+    }
+
+    /// Checks the link that has come online with the last of `told` events. That uses up the earlier admissions.
+    pub(super) fn check_admitted(&mut self, host: Host, of: Host, told: usize) {
+        let link = self.world.sites[host].node.link(&app(name(of)));
+        let is_relayed = link.is_some_and(|link| link.gateway.is_some());
+        let is_dialled = self.plan.dials.contains(&(host, of));
+        let access = self.access(host, of);
+        let is_admitted = access.admissions.iter().any(|at| *at < told);
+        access.admissions.retain(|at| *at >= told);
+        if is_relayed && !(is_admitted || is_dialled || access.is_addressed) {
+            let text = format!("{} is online at {}", name(of), name(host));
+            self.checks.fail("a route bypasses the policy", &text);
+        }
+    }
+}
