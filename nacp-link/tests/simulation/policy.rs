@@ -24,10 +24,10 @@ impl Run {
         self.world.sites[host].node.link(&app(name(to))).is_some()
     }
 
-    /// Until the faults end, some policies refuse the apps behind gateways for 20 s in every 40 s.
-    pub(super) fn is_revoked(&self, asked: &Authorize) -> bool {
-        let at = self.world.at();
-        let is_due = at < self.plan.healed() && at.as_secs() % 40 >= 20;
+    /// Until the faults end, some policies let no link resume through a gateway.
+    pub(super) fn is_revoked(&self, host: Host, asked: &Authorize) -> bool {
+        let has_link = self.world.sites[host].node.link(&asked.app).is_some();
+        let is_due = has_link && self.world.at() < self.plan.healed();
         self.plan.revokes() && asked.gateway.is_some() && is_due
     }
 

@@ -219,7 +219,7 @@ impl Run {
             },
             Event::Authorize(asked) => {
                 let now = self.world.now();
-                let verdict = self.verdict(&asked);
+                let verdict = self.verdict(host, &asked);
                 self.record_verdict(host, &asked, verdict);
                 if self.plan.has_terms() {
                     let terms = self.terms(&asked);
@@ -307,10 +307,10 @@ impl Run {
     }
 
     /// Whoever uses the name of an honest app must know its secret, or come by an honest gateway.
-    fn verdict(&self, asked: &Authorize) -> Verdict {
+    fn verdict(&self, host: Host, asked: &Authorize) -> Verdict {
         let is_proven = asked.gateway.is_some() || asked.auth == Some(secret(&asked.app));
         match self.host_of(&asked.app) {
-            Some(_) if !is_proven || self.is_revoked(asked) => Verdict::Refuse,
+            Some(_) if !is_proven || self.is_revoked(host, asked) => Verdict::Refuse,
             _ => Verdict::Admit,
         }
     }
