@@ -20,7 +20,7 @@ async function authority(t) {
 }
 
 for (const scheme of ["tls://", "wss://"]) {
-  test(`over ${scheme}, both certificates must name their apps`, async (t) => {
+  test(`over ${scheme}, both certificates must name their apps`, { timeout: 20_000 }, async (t) => {
     const [{ folder, tls }, other] = await Promise.all([authority(t), authority(t)]);
     const { target, address } = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], scheme);
     const alice = await member(t, target, "alice", { tls: tls("alice") });
@@ -30,6 +30,10 @@ for (const scheme of ["tls://", "wss://"]) {
     await assert.rejects(open("bank", tls("alice")), /certificate is for `vault`: expected `bank`/);
     await assert.rejects(open("*", tls("alice")), /name the expected app/);
     await assert.rejects(open("vault", other.tls("alice")), { reason: "unreachable", message: /certificate/ });
+    const stranger = await member(t, undefined, "alice", { tls: { ...other.tls("alice"), ca: tls("alice").ca } });
+    const warned = new Promise((resolve) => (stranger.onwarning = resolve));
+    await stranger.connect(target, { forever: true });
+    assert.match((await warned).error.message, /alert (unknown ca|decrypt error)/);
   });
 }
 

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 
-import { unreachable } from "../src/base/error.js";
+import { HandshakeRefusal, lastingCause, unreachable } from "../src/base/error.js";
 import { encode } from "../src/wire/cbor.js";
 import { frames } from "../src/wire/frames.js";
 import { SEGMENT, WORKER, encodeSegment } from "../src/wire/segment.js";
@@ -279,6 +279,42 @@ test("4.1.8: the report of a refusal omits the query of the address, which may b
   // With headers every version of Node dials through `ws`, which shows the status.
   await app.connect(`server@${address}?token=secret`, { forever: true, httpHeaders: { "x-client": "test" } });
   assert.equal(await logged, `nacp: still trying to connect to \`server\`: cannot connect to ${address}: Unexpected server response: 401`);
+});
+
+test("the error for an unusable target omits its query", async (t) => {
+  const app = new NApp("app");
+  t.after(() => crash(app));
+  for (const address of ["https://localhost/", "ftp://localhost/", "localhost/", "tls://localhost/", "ws://[/", "ws://localhost,,localhost/"]) {
+    await assert.rejects(app.connect(`a@${address}?token=secret`), ({ message }) => !message.includes("secret"));
+  }
+});
+
+test("4.1.8: each way to reject a certificate is a refusal, and a failure of the network is none", () => {
+  const isRefusal = (code) => lastingCause({ code, message: "" })?.cause instanceof HandshakeRefusal;
+  const refusals = [
+    "CERT_HAS_EXPIRED", "CRL_HAS_EXPIRED", "HOSTNAME_MISMATCH", "INVALID_CA", "INVALID_PURPOSE", "PATH_LENGTH_EXCEEDED", "UNSPECIFIED",
+    "UNABLE_TO_DECODE_ISSUER_PUBLIC_KEY", "UNABLE_TO_VERIFY_LEAF_SIGNATURE", "ERR_TLS_CERT_ALTNAME_INVALID", "ERR_SSL_TLSV1_ALERT_UNKNOWN_CA",
+    "ERR_SSL_TLSV1_ALERT_DECRYPT_ERROR", "ERR_SSL_TLSV1_ALERT_ACCESS_DENIED", "ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE",
+  ];
+  const others = ["ECONNRESET", "EPROTO", "OUT_OF_MEM", "ERR_SSL_WRONG_VERSION_NUMBER", "ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR", undefined];
+  assert.deepEqual([...refusals, ...others].filter(isRefusal), refusals);
+  assert.ok(lastingCause({ code: "EPROTO", message: "write EPROTO error:0A000418:SSL routines:ssl3_read_bytes:tlsv1 alert unknown ca:" }));
+});
+
+test("4.1.8: a target without a name warns once and rests after a refusal, until the network changes", async (t) => {
+  const { app, link, advance, warnings } = await client(t);
+  await link.disconnect();
+  const [start, dials] = [performance.now(), []];
+  app.open = async (address) => {
+    dials.push(performance.now() - start);
+    throw Object.assign(unreachable(address, ""), lastingCause({ code: "CERT_HAS_EXPIRED" }));
+  };
+  watch(app.connect("tls://localhost:1", { forever: true }));
+  await advance(0);
+  for (let second = 0; second < 15; second++) await advance(1000);
+  app.networkChanged();
+  await advance(0);
+  assert.deepEqual([dials, warnings], [[0, 2000, 6000, 14_000, 15_000], ["unreachable"]]);
 });
 
 test("an unusable target rejects at once", async (t) => {

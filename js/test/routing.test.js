@@ -32,6 +32,76 @@ test("a gateway cannot stand in for an app that authenticated directly", async (
   assert.deepEqual([handled, introductions(wire), app.links.get("peer").state], [[], [], "offline"]);
 });
 
+/** Returns an app with two gateways, at which `peer` has introduced itself through the first. `admit` accepts those in `trusted`. */
+async function withGuest(t) {
+  const trusted = new Set(["one"]);
+  const context = await setUp(t, { admit: (_, __, { gateway }) => trusted.has(gateway), ackTimeout: Infinity }, ["one", "two"]);
+  const { app, wire, advance } = context;
+  const answer = async (info, by = wire) => {
+    by.answer(introductions(by).at(-1), info);
+    await advance(0);
+  };
+  request(wire, "NApp.introduce", native("1"));
+  await advance(0);
+  await answer(native("1"));
+  assert.equal(app.links.get("peer").state, "online");
+  return { ...context, trusted, answer, link: app.links.get("peer") };
+}
+
+for (const [who, info] of [["a revoked app", native("1")], ["its namesake", native("2")], ["a foreign namesake", {}]]) {
+  test(`10.2: ${who} gets the backlog only through a gateway for which it is admitted`, async (t) => {
+    const { app, wires: [one, two], link, answer, advance, handled } = await withGuest(t);
+    await app.reach("peer");
+    link.lose("disconnected");
+    watch(link.request("private"));
+    if (info.link) request(two, "NApp.introduce", info);
+    await answer(info, two);
+    request(two, "note", 1);
+    await advance(1000);
+    assert.deepEqual([link.state, requestsTo(two, "private")], ["offline", []]);
+    await answer(info);
+    await answer(info);
+    request(two, "note", 2);
+    await advance(0);
+    assert.deepEqual([requestsTo(one, "private").length, handled], [1, []]);
+  });
+}
+
+test("10.2: a refused introduction on the route takes the link offline, and the earlier admission is spent", async (t) => {
+  const { wire, link, trusted, answer, advance } = await withGuest(t);
+  trusted.clear();
+  request(wire, "NApp.introduce", native("2"));
+  await advance(1100);
+  await answer(native("2"));
+  assert.equal(link.state, "offline");
+});
+
+test("10.2: a verdict about one gateway does not apply to another", async (t) => {
+  const { wires, advance } = await setUp(t, { admit: (_, __, { gateway }) => gateway === "one" }, ["one", "two"]);
+  for (const wire of wires) request(wire, "NApp.introduce", native("1"));
+  await advance(0);
+  assert.deepEqual(wires.map((wire) => introductions(wire).length), [1, 0]);
+});
+
+test("10.2: an app that this one addressed first needs no admission", async (t) => {
+  const { wire, reach } = await setUp(t, { admit: () => false });
+  const link = await reach();
+  link.lose("disconnected");
+  wire.answer(introductions(wire).at(-1), native("1"));
+  assert.equal(link.state, "online");
+});
+
+test("10.2: an app that this one dialled needs no admission", async (t) => {
+  const { app, wire } = await setUp(t, { admit: () => false });
+  const connecting = app.connect("peer@peer");
+  const direct = await app.dials();
+  await direct.admit(native("1"));
+  const link = await connecting;
+  direct.cut();
+  wire.answer(introductions(wire).at(-1), native("1"));
+  assert.deepEqual([link.state, link.via], ["online", "gateway"]);
+});
+
 test("reach tries each gateway, fails with no-route, and leaves no link", async (t) => {
   const { app, wires, advance } = await setUp(t, {}, ["one", "two"]);
   const reaching = watch(app.reach("peer", { timeout: 500 }));

@@ -108,19 +108,33 @@ export function responseError(reason, payload) {
   return isTimeout ? new RequestError("timeout") : new RequestError(reason, payload);
 }
 
-/** Omits the query of the address, since that may be a token and the message is logged. */
+/**
+ * Returns an address for a message, which may be logged. A query may be a token.
+ * @param {string} address
+ */
+export function withoutQuery(address) {
+  return address.split("?")[0];
+}
+
 export function unreachable(address, why) {
-  return new RequestError("unreachable", { error: `cannot connect to ${address.split("?")[0]}${why}` });
+  return new RequestError("unreachable", { error: `cannot connect to ${withoutQuery(address)}${why}` });
 }
 
 /** The cause of a failed dial that HTTP or TLS has refused: status 401 or 403, or a certificate. */
 export class HandshakeRefusal extends Error {}
 
+/** Node's codes for a server's certificate that fails verification. `UNSPECIFIED` stands for those of OpenSSL that it has no name for. */
+const UNVERIFIED = /CERT|CRL|^UNABLE_TO_|^(HOSTNAME_MISMATCH|INVALID_CA|INVALID_PURPOSE|PATH_LENGTH_EXCEEDED|UNSPECIFIED)$/;
+/** The alerts by which a server rejects this app's certificate. With TLS 1.2, a missing one is a handshake failure. */
+const REJECTED = /alert.((bad.|unsupported.)?certificate|unknown.ca|decrypt.error|access.denied|handshake.failure)/i;
+
 /** Returns the `cause` property for a dial that an error of Node or `ws` has failed, if a quick retry cannot help. */
 export function lastingCause(error) {
   if (error instanceof ProxyDenial) return { cause: error };
+  // A failed write names the alert only in its message.
+  const isCertificate = UNVERIFIED.test(error?.code) || REJECTED.test(error?.code === "EPROTO" ? error.message : error?.code);
   // `ws` gives the status only in its message.
-  const isRefusal = /CERT|UNKNOWN_CA|UNABLE_TO_VERIFY/.test(error?.code) || /^Unexpected server response: 40[13]$/.test(error?.message);
+  const isRefusal = isCertificate || /^Unexpected server response: 40[13]$/.test(error?.message);
   return isRefusal ? { cause: new HandshakeRefusal(error.message) } : undefined;
 }
 

@@ -78,6 +78,8 @@ export class Dialler {
   #pending = new Set();
   /** For the calls of `connect` that do not know their app yet. */
   #sleeper = new Sleeper();
+  /** @type {Set<Failures>} Of those among them with `forever`. */
+  #unnamed = new Set();
   #napp;
 
   /** @param {import("../../internal.js").App & Host} napp */
@@ -108,7 +110,7 @@ export class Dialler {
     const denials = new Map();
     /** @param {number} limit */
     const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share), { denials });
-    const app = named ?? (await this.#try(until, this.#sleeper, ask));
+    const app = named ?? (await (forever ? this.#askForever({ addresses, headers }, denials) : this.#try(until, this.#sleeper, ask)));
     if (this.#napp.links.get(app)?.isLeaving) await this.#awaitGoodbye(app, until);
     this.#checkWanted(this.#sleeper);
     const place = { addresses, auth, headers };
@@ -169,6 +171,7 @@ export class Dialler {
 
   /** Ends the waits between dials. */
   skipBackoff() {
+    for (const failures of this.#unnamed) failures.endRests();
     this.#sleeper.wake();
     for (const wish of this.#wishes.values()) hurry(wish);
   }
@@ -289,8 +292,9 @@ export class Dialler {
    * @param {number} until
    * @param {Sleeper} sleeper
    * @param {(limit: number) => Promise<T>} attempt
+   * @param {() => number} [rest] The milliseconds for which an attempt would be in vain.
    */
-  async #try(until, sleeper, attempt) {
+  async #try(until, sleeper, attempt, rest) {
     for (let wait = FIRST_WAIT; ; wait = Math.min(2 * wait, IMPATIENT_WAIT)) {
       try {
         return await attempt(Math.min(until - performance.now(), LONGEST_TRY));
@@ -298,13 +302,37 @@ export class Dialler {
         this.#checkWanted(sleeper);
         if (!canHeal(error) || performance.now() + wait >= until) throw error;
       }
-      await sleeper.sleep(wait);
+      await sleeper.sleep(rest?.() || wait);
     }
   }
 
   /** @param {Sleeper} sleeper */
   #checkWanted({ isClosed }) {
     if (isClosed) throw new RequestError(this.#napp.isClosed ? "terminated" : "no-route");
+  }
+
+  /**
+   * Asks the addresses for a name until one answers. Each rests after a refusal (specification, rule 4.1.8).
+   * @param {Pick<Place, "addresses" | "headers">} place
+   * @param {Denials} denials
+   */
+  #askForever({ addresses, headers }, denials) {
+    const failures = new Failures();
+    /** @type {(address: string, share: Share) => Promise<string>} */
+    const ask = async (address, share) => {
+      const refusal = failures.refusalAt(address);
+      if (refusal) throw refusal;
+      return this.#ask({ address, headers }, share).catch((error) => {
+        if (canHeal(error) && isRefusal(error)) {
+          failures.rest(address, error);
+          failures.report(this.#napp, undefined, error);
+        }
+        throw error;
+      });
+    };
+    this.#unnamed.add(failures);
+    const asking = this.#try(Infinity, this.#sleeper, (limit) => tryEach(addresses, limit, ask, { denials }), () => failures.restOf(addresses));
+    return asking.finally(() => this.#unnamed.delete(failures));
   }
 
   /**

@@ -49,13 +49,14 @@ export class Failures {
   /**
    * Warns once for each reason. No promise rejects for a `forever` peer, so the warning has a text for the console.
    * @param {Pick<import("../../internal.js").App, "warn">} napp
-   * @param {string} app
+   * @param {string | undefined} app Unknown until a target without a name has answered.
    * @param {Error & { reason?: string }} error
    */
   report(napp, app, error) {
     const { reason = "unreachable" } = error;
     if (this.#reported.has(reason) || this.#reported.size >= MAX_REPORTED) return;
     this.#reported.add(reason);
-    napp.warn({ name: "nacp:internal:register:error", reason, app, error }, `still trying to connect to \`${app}\`: ${error.message}`);
+    const whom = app === undefined ? "" : ` to \`${app}\``;
+    napp.warn({ name: "nacp:internal:register:error", reason, app, error }, `still trying to connect${whom}: ${error.message}`);
   }
 }

@@ -41,6 +41,8 @@ export class Introduction {
   halfOpenBy;
   /** @type {WeakSet<Uplink>} Gateways that do not know the app. */
   noRoute = new WeakSet();
+  /** @type {WeakSet<Uplink>} The gateways through which `admit` lets the app come online, once. */
+  admittedBy = new WeakSet();
   /** @type {string | undefined} The reason of the latest refusal. */
   refusal;
   /** @type {import("./failures.js").Failures | undefined} Set while a `forever` peer refuses this app. */
@@ -54,6 +56,7 @@ export class Introduction {
     this.#retries = 0;
     this.isUnanswered = false;
     this.noRoute = new WeakSet();
+    this.admittedBy = new WeakSet();
     this.refusal = this.retryBy = undefined;
   }
 
@@ -149,6 +152,7 @@ export class Introduction {
   /** Stops retrying and doubting, and returns the buffered messages. */
   finish() {
     this.isInDoubt = false;
+    this.admittedBy = new WeakSet();
     for (const sent of this.#sent) sent.claimed = undefined;
     this.failures = this.halfOpenBy = undefined;
     clearTimeout(this.#timer);

@@ -117,7 +117,7 @@ export function register(napp, { address, credentials, to, payload, share, sent,
       // It may have taken too long.
       if (isOver) return opened.close();
       channel = opened;
-      channel.onclose = fail;
+      channel.onclose = (reason) => fail(opened.refusal ?? reason);
       const request = napp.message("register", to, {}, auth === undefined ? payload : { ...payload, auth });
       const early = [];
       const keep = buffer(early, napp.limits.memoryMax);

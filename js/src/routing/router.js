@@ -26,8 +26,10 @@ export class Router {
   #introductions = new Map();
   /** @type {Map<Link, { calls: number, isReached: boolean }>} Links that `reach` keeps online. */
   #wanted = new Map();
-  /** @type {Map<string, () => void>} Apps that await `admit`, each with the function that accepts its latest introduction. */
+  /** @type {Map<string, (refusal?: string) => void>} The pending questions to `admit`, each with what follows its verdict. */
   #applicants = new Map();
+  /** @type {WeakSet<Link>} The links to the apps that this one has addressed first, or dialled. */
+  #addressed = new WeakSet();
   /** @type {WeakSet<Link>} The links that have been uplinks. A dropped link forgets what its peer announced. */
   #gateways = new WeakSet();
   #hasGateway = false;
@@ -62,7 +64,7 @@ export class Router {
    */
   async reach(app, timeout) {
     if (!this.#hasGateway) throw new RequestError("no-route", { error: `cannot reach \`${app}\`: connect to a gateway first` });
-    const link = this.#napp.link(app);
+    const link = this.#address(app);
     const interest = this.#wanted.get(link) ?? { calls: 0, isReached: false };
     this.#wanted.set(link, interest);
     interest.calls += 1;
@@ -85,10 +87,17 @@ export class Router {
    * @param {string} app
    */
   want(app) {
-    const link = this.#napp.link(app);
+    const link = this.#address(app);
     this.#wanted.set(link, Object.assign(this.#wanted.get(link) ?? { calls: 0 }, { isReached: true }));
     link.revive();
     if (this.#isMissing(link) && !this.#introductions.has(link)) this.#search(link);
+    return link;
+  }
+
+  /** @param {string} app */
+  #address(app) {
+    const link = this.#napp.link(app);
+    if (link.state === "dropped") this.#addressed.add(link);
     return link;
   }
 
@@ -153,6 +162,7 @@ export class Router {
    * @param {Link} link
    */
   update(link) {
+    if (this.#napp.redials(link)) this.#addressed.add(link);
     if (link.isDirect) {
       this.#stop(link);
       if (link.isGateway && this.#napp.redials(link) && !this.isGateway(link)) this.#addGateway(link);
@@ -208,7 +218,7 @@ export class Router {
     }
     if (type === "ack") return link?.receive(message);
     if (link?.state !== "online") return this.#handleEarly(uplink, message);
-    if (link.channel.gateway === gateway || !link.isNative) return link.receive(message);
+    if (link.channel.gateway === gateway || !(link.isNative || this.#needsAdmission(link))) return link.receive(message);
     // A foreign app has replaced the native one. Anything else off the route is stale, and will be replayed on it.
     if (!isNativeId(message.id)) link.lose("reintroduced");
   }
@@ -227,7 +237,7 @@ export class Router {
     const link = this.#open(message.from);
     if (!link) return;
     const introduction = this.#introductionOf(link);
-    if (!introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
+    if (this.#isAdmitted(uplink, link) && !introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
     if (!introduction.isUnanswered) this.#introduce(link, uplink);
   }
 
@@ -256,18 +266,76 @@ export class Router {
     const refuse = (whyNotOk) => this.#respond(uplink, from, { parentId: id, isOk: false, whyNotOk }, {});
     if (!peer) return refuse(refusal);
     const accept = () => this.#accept(uplink, { id, from, t }, peer);
-    const { admit, links, limits, throttle } = this.#napp;
-    const link = links.get(from);
-    if (!admit || (link && (this.wants(link) || this.#introductions.get(link)?.isUnanswered))) return accept();
-    const isPending = this.#applicants.has(from);
-    if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return refuse("limit-reached");
-    this.#applicants.set(from, accept);
+    const link = this.#napp.links.get(from);
+    const isExpected = link && !this.#needsAdmission(link) && (this.wants(link) || this.#introductions.get(link)?.isUnanswered);
+    if (!this.#napp.admit || isExpected) return accept();
+    this.#askPolicy(uplink, from, "introduction", (reason) => (reason ? refuse(reason) : accept()));
+  }
+
+  /**
+   * Whether `admit` decides each time that the app comes online through a gateway (specification, rule 10.2).
+   * @param {Link} link
+   */
+  #needsAdmission(link) {
+    return Boolean(this.#napp.admit) && !this.#addressed.has(link) && !this.#napp.redials(link);
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {Link} link
+   */
+  #isAdmitted(uplink, link) {
+    return !this.#needsAdmission(link) || this.#introductionOf(link).admittedBy.has(uplink);
+  }
+
+  /**
+   * Asks `admit` about an app behind a gateway. If the same question is pending, its verdict goes to this `decided` instead.
+   * @param {Uplink} uplink
+   * @param {string} app
+   * @param {"introduction" | "response"} occasion
+   * @param {(refusal?: string) => void} decided
+   */
+  #askPolicy(uplink, app, occasion, decided) {
+    const { admit, limits, throttle } = this.#napp;
+    const key = JSON.stringify([uplink.gateway.app, app, occasion]);
+    const isPending = this.#applicants.has(key);
+    if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return decided("limit-reached");
+    this.#applicants.set(key, decided);
     if (isPending) return;
-    throttle.check(`app ${from}`, from, undefined, () => admit(from, undefined, { gateway: uplink.gateway.app })).then((reason) => {
-      const acceptLatest = this.#applicants.get(from);
-      this.#applicants.delete(from);
-      if (reason) refuse(reason);
-      else acceptLatest?.();
+    throttle.check(`app ${app}`, app, undefined, () => admit?.(app, undefined, { gateway: uplink.gateway.app })).then((reason) => {
+      const latest = this.#applicants.get(key);
+      this.#applicants.delete(key);
+      if (reason === "unauthorized") this.#revoke(uplink, app);
+      latest?.(reason);
+    });
+  }
+
+  /**
+   * The messages of a refused app would pass for those of the process that was admitted on the same route.
+   * @param {Uplink} uplink
+   * @param {string} app
+   */
+  #revoke(uplink, app) {
+    const link = this.#napp.links.get(app);
+    if (!link || !this.#needsAdmission(link)) return;
+    this.#introductions.get(link)?.admittedBy.delete(uplink);
+    if (link.channel?.gateway === uplink.gateway) link.lose("reintroduced");
+  }
+
+  /**
+   * Disregards a response, and introduces again once the app is admitted, which makes it replay what it has sent meanwhile.
+   * @param {Uplink} uplink
+   * @param {Link} link
+   */
+  #admitResponder(uplink, link) {
+    const introduction = this.#introductionOf(link);
+    link.lose("reintroduced");
+    introduction.isUnanswered = true;
+    this.#askPolicy(uplink, link.app, "response", (refusal) => {
+      const isCurrent = this.#introductions.get(link) === introduction && this.#uplinks.get(uplink.gateway) === uplink;
+      if (refusal || !isCurrent || link.state === "online") return;
+      introduction.admittedBy.add(uplink);
+      this.#introduce(link, uplink);
     });
   }
 
@@ -286,6 +354,7 @@ export class Router {
     const hasCrossed = introduction.isCrossedBy(uplink);
     const resumes = link.knows(peer) && !introduction.isInDoubt;
     if (!resumes) this.#doubt(uplink, link, peer.link);
+    introduction.admittedBy.add(uplink);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes, peer);
@@ -331,6 +400,7 @@ export class Router {
       return this.#introduce(link, uplink);
     }
     if (link.channel?.gateway === uplink.gateway && link.knows(peer)) return;
+    if (!this.#isAdmitted(uplink, link)) return this.#admitResponder(uplink, link);
     if (link.dropIfDisplaced(peer)) {
       // A link that is wanted has already begun to search.
       const next = this.wants(link) ? undefined : this.#open(link.app);

@@ -1,6 +1,8 @@
 // @ts-check
 // Parses and classifies the addresses that `connect` and `listen` take.
 
+import { withoutQuery } from "../base/error.js";
+
 const SCHEME = /^[a-z]+:\/\//i;
 
 /**
@@ -38,7 +40,7 @@ function splitAddresses(list) {
     const previous = addresses[addresses.length - 1];
     if (SCHEME.test(item.trim())) addresses.push(item.trim());
     else if (/[/?]./.test(previous.replace(SCHEME, ""))) addresses[addresses.length - 1] += `,${item}`;
-    else if (item.trim() === "") throw new TypeError(`\`${list}\` contains an empty address`);
+    else if (item.trim() === "") throw new TypeError(`\`${withoutQuery(list)}\` contains an empty address`);
     else addresses.push((SCHEME.exec(previous)?.[0] ?? "") + item.trim());
   }
   return addresses.map(normalizeAddress);

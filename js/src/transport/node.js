@@ -8,7 +8,7 @@ import { isLocal } from "./address.js";
 import { sourceOf } from "./admission.js";
 import { LONGEST_END, WebChannel } from "./channel.js";
 import { Connector } from "./connector.js";
-import { lastingCause, unreachable } from "../base/error.js";
+import { RequestError, lastingCause, unreachable, withoutQuery } from "../base/error.js";
 import { appsOf, covers } from "../base/names.js";
 import { Cutter, MAX_MESSAGE } from "../wire/frames.js";
 import { openTunnel } from "./proxy.js";
@@ -81,7 +81,16 @@ export async function dialTls(address, signal, security) {
   try {
     const socket = startTls(await connector.connect(host, port), host, options).on("error", () => {});
     await once(socket, "secureConnect", { signal });
-    return Object.assign(new TcpChannel(socket), { demote: connector.demote });
+    const channel = Object.assign(new TcpChannel(socket), { demote: connector.demote });
+    // With TLS 1.3, the server judges this app's certificate only after the handshake has ended here.
+    socket.once("error", (error) => {
+      const lasting = lastingCause(error);
+      if (!lasting) return;
+      const text = `${address} has rejected this app's certificate: ${error.reason ?? error.message}`;
+      channel.refusal = Object.assign(new RequestError("transport-closed", { error: text }), lasting);
+      channel.close("transport-closed");
+    });
+    return channel;
   } catch (error) {
     throw dialError(address, error, error.message || error.code);
   }
@@ -95,7 +104,7 @@ function dialError(address, error, cause) {
 /** Host and port of `HOST:PORT`, `[IPv6]:PORT`. */
 function parts(address) {
   const [, host, port] = /^(.+):(\d+)\/?$/.exec(address) ?? [];
-  if (!host) throw new TypeError(`\`${address}\` is not a valid address: expected HOST:PORT`);
+  if (!host) throw new TypeError(`\`${withoutQuery(address)}\` is not a valid address: expected HOST:PORT`);
   return { host: host.replace(/^\[(.*)\]$/, "$1"), port: Number(port) };
 }
 
@@ -183,6 +192,8 @@ export class TcpChannel {
   #cutter = new Cutter();
   limit = MAX_MESSAGE;
   written = 0;
+  /** @type {RequestError | undefined} Set if TLS has closed the connection because of this app's certificate. */
+  refusal;
 
   constructor(socket) {
     this.#socket = socket;

@@ -2,7 +2,7 @@
 
 import { parseProxy } from "./address.js";
 import { WebChannel } from "./channel.js";
-import { lastingCause, unreachable } from "../base/error.js";
+import { lastingCause, unreachable, withoutQuery } from "../base/error.js";
 
 const isNode = globalThis.process?.versions?.node !== undefined;
 
@@ -67,9 +67,10 @@ export function checkHeadersOption(option) {
  * @param {string} address
  */
 export function checkAddress(address) {
-  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
+  const shown = withoutQuery(address);
+  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${shown}\`: the HTTP transport is not supported, use ws:// or wss://`);
   if (WEB.test(address) || (isNode && (address.startsWith("tls://") || !address.includes("://")))) return;
-  throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
+  throw new TypeError(`\`${shown}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
 }
 
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
@@ -102,6 +103,8 @@ export async function dial(address, signal, security = {}) {
  */
 function createWebSocket(node, address, signal, security) {
   if (signal.aborted) throw unreachable(address, ": the dial was abandoned");
+  // The error of `ws` would quote the query.
+  if (isNode && !URL.canParse(address)) throw new SyntaxError(`\`${withoutQuery(address)}\` is not a valid URL`);
   const needsWs = !globalThis.WebSocket || security.proxy || security.headers || (isNode && security.tls && address.startsWith("wss:"));
   const knowsRoute = needsWs || (node.dialWeb && !node.isStandardConfigured());
   const { proxy, note } = knowsRoute ? node.selectProxy(address, security.proxy) : {};
