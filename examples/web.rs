@@ -47,7 +47,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tokio::spawn(serving.into_future());
 
     let caller = NApp::builder("caller").start().await?;
-    // A browser sends its cookies by itself.
+    // A browser sends its cookies by itself. A page calls `reauthenticate()` after each login and logout.
     let cookie = sessions.log_in("ann", LIFETIME).ok_or("no random source")?;
     let headers = RequestHeaders::new().with("Cookie", cookie)?;
     let greeter = caller.connect(url).http_headers(headers).await?;
@@ -89,7 +89,7 @@ impl Sessions {
         let sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match cookie.and_then(|cookie| sessions.get(cookie)) {
             Some((user, expiry)) if *expiry > Instant::now() => Admission::admit()
-                // The next user of this app id does not receive what was queued for this one.
+                // Jobs and keys belong to this name, whichever app id a page chooses.
                 .principal(&user.name)
                 // The page then reconnects, with the cookie that it has by then.
                 .expires_in(*expiry - Instant::now())
@@ -102,6 +102,7 @@ impl Sessions {
 pub(crate) fn greeter(sessions: Sessions) -> Builder {
     NApp::builder("greeter")
         .policy_with(move |applicant| ready(sessions.admit(&applicant)))
+        .isolate_users()
         .ability("greet", async |ctx: AbilityContext, (): ()| {
             match ctx.extension::<User>() {
                 Some(user) => Ok(format!("Hello, {}", user.name)),

@@ -108,6 +108,7 @@ pub enum StartError {
 ///     .job("scan", scan)
 ///     .at_most(2)
 ///     .policy(Secrets::new([(AppId::new("reader")?, "its secret")]))
+///     .isolate_users()
 ///     .reconnect_grace(Duration::from_secs(600));
 /// let archive = archive.start().await?;
 /// assert_eq!(archive.listen_addresses().len(), 1);
@@ -544,13 +545,15 @@ impl Builder {
                 return Err(StartError::OpenHub { address });
             }
         }
+        let is_server = self.hub.is_none() && !node.is_gateway();
+        let has_rights = node.config().permissions().is_some();
         let mut endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
         if self.isolates_users {
             endpoint
                 .isolate_users(self.hub.is_some())
                 .map_err(StartError::Isolation)?;
-        } else if has_policy && endpoint.node().config().permissions().is_none() {
-            tracing::warn!(app = %owner, "every admitted app can list, read and abort the others' jobs: call `isolate_users`, or set `rights`");
+        } else if has_policy && is_server && !has_rights {
+            tracing::warn!(app = %owner, "every admitted app can list, read and abort the others' jobs: set `isolate_users` or `rights`");
         }
         let mut options = nacp_runtime::Options::new(transport, &listeners);
         options.middleware = self.middleware;

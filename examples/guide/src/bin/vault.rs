@@ -9,8 +9,8 @@ use nacp::{AppId, HandlerError, JobContext, NApp};
 async fn main() -> anyhow::Result<()> {
     let address = env::args().nth(1).context("missing ADDRESS")?;
 
-    // Every app may read and audit, under job keys of its own. Only alice may open.
-    let basic = Allowed::default().call("read").run("audit").private_keys();
+    // Every app may read and audit. Only alice may open.
+    let basic = Allowed::default().call("read").run("audit");
     let grants = Grants::new(basic.clone());
     grants.set(AppId::new("alice")?, basic.call("open"));
     // The inspector may see all audits, but cannot start or abort one.
@@ -19,6 +19,7 @@ async fn main() -> anyhow::Result<()> {
     let vault = NApp::builder("vault")
         .tls(Tls::from_folder(".", "vault"))
         .policy(Certificates)
+        .isolate_users()
         .rights(grants)
         .listen(address)
         .ability("read", async |(): ()| Ok::<_, HandlerError>("42 coins"))

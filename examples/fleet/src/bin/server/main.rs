@@ -72,6 +72,7 @@ async fn serve(address: &str, grace: Duration, secret: Vec<u8>) -> anyhow::Resul
     tokio::spawn(reload(config.clone()));
     let app = NApp::builder("control")
         .policy_with(move |applicant| ready(admit(&secret, &applicant)))
+        .isolate_users()
         .handlers(Server { table, config }.into_handlers())
         .reconnect_grace(grace)
         .listen(address)
