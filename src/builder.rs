@@ -133,6 +133,8 @@ pub struct Builder {
     config: Result<Config, StartError>,
     listens: Vec<String>,
     sockets: Sockets,
+    #[cfg(feature = "ws")]
+    trusted_proxies: Vec<nacp_net::IpRange>,
     max_message_bytes: Option<u64>,
     transport: Option<Arc<dyn Transport>>,
     fabric: Option<Arc<dyn Fabric>>,
@@ -180,6 +182,8 @@ impl Builder {
             config: app.map(started_with).map_err(StartError::from),
             listens: Vec::new(),
             sockets: Sockets::default(),
+            #[cfg(feature = "ws")]
+            trusted_proxies: Vec::new(),
             max_message_bytes: None,
             transport: None,
             fabric: None,
@@ -280,9 +284,12 @@ impl Builder {
 
     /// Takes a WebSocket client's address from `X-Forwarded-For` if the connection comes from one of these reverse proxies.
     /// Policies, per-source limits and refusal logs then use that address. By default no proxy is trusted.
+    ///
+    /// This also covers [`NApp::accept`] and a custom transport, if the channel has its address and headers.
     #[cfg(feature = "ws")]
     pub fn trusted_proxies(mut self, proxies: impl IntoIterator<Item = nacp_net::IpRange>) -> Self {
-        self.sockets = self.sockets.trusted_proxies(proxies);
+        self.trusted_proxies = proxies.into_iter().collect();
+        self.sockets = self.sockets.trusted_proxies(self.trusted_proxies.clone());
         self
     }
 
@@ -559,6 +566,11 @@ impl Builder {
         options.middleware = self.middleware;
         options.policy = self.policy;
         options.admission_policy = self.admission_policy;
+        #[cfg(feature = "ws")]
+        if !self.trusted_proxies.is_empty() {
+            let trusted = self.trusted_proxies;
+            options.on_accept = Some(Box::new(move |channel| channel.behind_proxies(&trusted)));
+        }
         options.fabric = self.fabric;
         options.storage = self.storage.map(|storage| storage.inner);
         options.hub = self.hub.map(|hub| hub.inner);

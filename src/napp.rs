@@ -170,15 +170,21 @@ impl NApp {
     /// Adopts a connection that was accepted elsewhere, for example by an HTTP server. The policy
     /// authenticates it; without a policy, any client is admitted.
     ///
+    /// Set the peer's address with [`Channel::remote`]: **without it, guesses of a credential are not throttled.** If that is one of
+    /// the builder's `trusted_proxies`, the client's address is taken from `X-Forwarded-For` in [`Channel::headers`].
+    ///
     /// ```
     /// # #[cfg(feature = "ws")]
-    /// # async fn example(app: nacp::NApp, stream: tokio::net::TcpStream) {
+    /// # async fn example(app: nacp::NApp, stream: tokio::net::TcpStream, peer: std::net::SocketAddr,
+    /// #     request: nacp::websocket::http::Request<()>) {
     /// use nacp::Channel;
     /// use nacp::transport::Options;
     /// use nacp::websocket::WebSocket;
     ///
-    /// // `stream` comes from an HTTP upgrade.
-    /// app.accept(Channel::from_io(WebSocket::server(stream), &Options::default()));
+    /// // `stream` comes from the upgrade of `request`, and `peer` is the socket's remote address.
+    /// let channel = Channel::from_io(WebSocket::server(stream), &Options::default());
+    /// let headers = request.headers().iter().collect();
+    /// app.accept(channel.remote(peer.to_string()).headers(headers));
     /// # }
     /// ```
     pub fn accept(&self, channel: Channel) {

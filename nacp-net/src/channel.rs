@@ -1,8 +1,11 @@
+use std::fmt;
+
 use nacp_proto::AppId;
 use nacp_transport_tcp::{Connection, Options};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::headers::HttpHeaders;
+use crate::url::without_query;
 use crate::validity::Validity;
 
 /// A connection and what the transport knows about its peer.
@@ -19,17 +22,28 @@ pub struct Channel {
 }
 
 /// The peer's transport-level credentials.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 #[doc(alias = "credentials")]
 pub struct Proof {
     /// The apps named by the peer's certificate, if it presented one issued by a trusted CA.
     pub certificate: Vec<AppId>,
     /// The user id of the peer process, on a Unix socket.
     pub user: Option<u32>,
-    /// The requested path and query, on a WebSocket.
+    /// The requested path and query, on a WebSocket. `Debug` omits the query, which may contain a token.
     pub path: Option<String>,
     /// The `Origin` header that a browser sent, such as `https://example.org`.
     pub origin: Option<String>,
+}
+
+impl fmt::Debug for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Proof")
+            .field("certificate", &self.certificate)
+            .field("user", &self.user)
+            .field("path", &self.path.as_deref().map(without_query))
+            .field("origin", &self.origin)
+            .finish()
+    }
 }
 
 impl Channel {

@@ -8,6 +8,7 @@ use crate::error::TransportError;
 /// A parsed address of [`Sockets`](crate::Sockets), which lists the accepted forms.
 ///
 /// Parsing does not depend on the enabled features. What [`Display`](fmt::Display) prints parses to an equal value.
+/// `Debug` omits the query.
 ///
 /// ```
 /// use nacp_net::{Scheme, SocketUrl};
@@ -17,7 +18,7 @@ use crate::error::TransportError;
 /// assert_eq!(url.to_string(), "tls://example.org:7420");
 /// # Ok::<(), nacp_net::TransportError>(())
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SocketUrl {
     scheme: Scheme,
     host: Option<Address>,
@@ -79,7 +80,11 @@ impl SocketUrl {
         let trimmed = rest.trim();
         let (authority, path) = match scheme {
             Scheme::Unix => return Self::unix(rest),
-            Scheme::Tcp | Scheme::Tls => (trimmed.trim_end_matches('/'), ""),
+            Scheme::Tcp | Scheme::Tls => {
+                // A `?` is invalid here, and the error must not quote a token behind it.
+                let shown = trimmed.split_inclusive('?').next().unwrap_or_default();
+                (shown.trim_end_matches('/'), "")
+            }
             Scheme::Ws | Scheme::Wss => {
                 trimmed.split_at(trimmed.find(['/', '?']).unwrap_or(trimmed.len()))
             }
@@ -143,6 +148,22 @@ impl fmt::Display for SocketUrl {
         }
         write!(f, "{}{}", self.authority, self.path)
     }
+}
+
+impl fmt::Debug for SocketUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SocketUrl")
+            .field("scheme", &self.scheme)
+            .field("host", &self.host)
+            .field("authority", &self.authority)
+            .field("path", &without_query(&self.path))
+            .finish()
+    }
+}
+
+/// Returns the part of a URL that may be logged. A query may contain a token.
+pub(crate) fn without_query(url: &str) -> &str {
+    url.split_once('?').map_or(url, |(before, _)| before)
 }
 
 /// The protocol of a [`SocketUrl`].

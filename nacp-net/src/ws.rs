@@ -132,17 +132,33 @@ impl Handshake for WebEndpoint {
             proxies::client(&self.trusted_proxies, peer, headers.get("x-forwarded-for")?)
         });
         *from = client.or(*from);
-        let mut channel = upgraded?.headers(headers);
-        if let Some(client) = client {
-            channel = channel.remote(client.to_string());
-            // It is the proxy that is on loopback, not the client.
-            channel.is_trusted = false;
-        }
-        Ok(channel)
+        Ok(upgraded?.headers(headers).forwarded_for(client))
     }
 
     fn address(&self, addr: Address) -> String {
         format!("{}{addr}{}", self.url.scheme().prefix(), self.url.path())
+    }
+}
+
+impl Channel {
+    /// Replaces the peer's address with the client's from `X-Forwarded-For`, if the peer is one of these reverse proxies.
+    /// Set [`remote`](Self::remote) and [`headers`](Self::headers) first.
+    #[must_use]
+    pub fn behind_proxies(self, trusted: &[IpRange]) -> Self {
+        let client = self.peer_address().and_then(|peer| {
+            let chain = self.peer_headers().get("x-forwarded-for")?;
+            proxies::client(trusted, peer.parse().ok()?, chain)
+        });
+        self.forwarded_for(client)
+    }
+
+    fn forwarded_for(mut self, client: Option<SocketAddr>) -> Self {
+        if let Some(client) = client {
+            self.remote = Some(client.to_string());
+            // It is the proxy that is on loopback, not the client.
+            self.is_trusted = false;
+        }
+        self
     }
 }
 

@@ -62,6 +62,7 @@ impl Applicant {
             auth,
             self.decl.to_payload().into_bytes(),
             Vec::from_iter(headers),
+            (&self.proof.path, &self.proof.origin),
         )
     }
 

@@ -18,7 +18,7 @@ pub enum UpgradeError {
     /// The URL is not a valid WebSocket URL.
     #[error("`{url}` is not a valid WebSocket URL")]
     Url {
-        /// The invalid URL.
+        /// The invalid URL, without its query, which may contain a token.
         url: String,
     },
     /// The server refused the upgrade.
@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
         let is_web = url.starts_with("ws://") || url.starts_with("wss://");
         let request = url.into_client_request().ok().filter(|_| is_web);
         let no_url = || UpgradeError::Url {
-            url: url.to_owned(),
+            url: url.split('?').next().unwrap_or_default().to_owned(),
         };
         let request = request.ok_or_else(no_url)?;
         // tungstenite logs the requests that it encodes, so it never sees the headers. It only

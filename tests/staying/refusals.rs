@@ -7,21 +7,22 @@ use std::time::Duration;
 use async_trait::async_trait;
 use nacp::transport::Options;
 use nacp::{
-    AppId, Applicant, Channel, Decision, Listener, NApp, Payload, Secrets, Stages, Target,
+    AppId, Applicant, Channel, Decision, Listener, NApp, Payload, Proof, Secrets, Stages, Target,
     Transport, TransportError,
 };
 use tokio::time::{Instant, sleep};
 
-/// Connects every client in memory, as if from one address.
+/// Connects every client in memory, as if from one address. The function adds what an HTTP server would.
 #[derive(Debug)]
-struct Nat(NApp);
+struct Nat(NApp, fn(Channel) -> Channel);
 
 #[async_trait]
 impl Transport for Nat {
     async fn dial(&self, _: &Target, _: &Stages) -> Result<Channel, TransportError> {
         let (near, far) = tokio::io::duplex(16 << 10);
-        self.0
-            .accept(Channel::from_io(far, &Options::default()).remote("192.0.2.1:7000"));
+        self.0.accept(self.1(
+            Channel::from_io(far, &Options::default()).remote("192.0.2.1:7000"),
+        ));
         Ok(Channel::from_io(near, &Options::default()).private())
     }
 
@@ -35,11 +36,11 @@ fn id(name: &str) -> AppId {
 }
 
 async fn join(server: &NApp, name: &str, secret: &str) -> Option<NApp> {
-    let client = NApp::builder(name)
-        .transport(Nat(server.clone()))
-        .start()
-        .await
-        .unwrap();
+    join_by(Nat(server.clone(), |channel| channel), name, secret).await
+}
+
+async fn join_by(nat: Nat, name: &str, secret: &str) -> Option<NApp> {
+    let client = NApp::builder(name).transport(nat).start().await.unwrap();
     client
         .connect("server@nat")
         .auth(Payload::new(secret).unwrap())
@@ -129,4 +130,79 @@ async fn guesses_stay_at_eight_in_five_seconds_whatever_their_app_ids() {
     // The exempt ones, those that are checked and await their refusal, and 12 rounds. Unthrottled, there would be 400.
     let checked = checked.load(SeqCst);
     assert!((128..=128 + 64 + 12 * 8).contains(&checked), "{checked}");
+}
+
+/// Returns how many attempts of 20 ids are checked in 20 s. The secret never changes.
+async fn count_checks(upgrade: fn(Channel) -> Channel) -> u32 {
+    let checked = Arc::new(AtomicU32::new(0));
+    let count = Arc::clone(&checked);
+    let policy = move |_: &Applicant| {
+        count.fetch_add(1, SeqCst);
+        Decision::Refuse
+    };
+    let server = NApp::builder("server").policy(policy);
+    let server = server.start().await.unwrap();
+    let mut pages = tokio::task::JoinSet::new();
+    for n in 0..20 {
+        let (server, name) = (server.clone(), format!("page/{n}"));
+        pages.spawn(async move {
+            while join_by(Nat(server.clone(), upgrade), &name, "")
+                .await
+                .is_none()
+            {}
+        });
+    }
+    sleep(Duration::from_millis(19_950)).await;
+    checked.load(SeqCst)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_guess_in_the_url_is_throttled_like_one_in_a_header() {
+    fn guess() -> String {
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        NEXT.fetch_add(1, SeqCst).to_string()
+    }
+    fn at(prefix: &str) -> Proof {
+        Proof {
+            path: Some(format!("{prefix}{}", guess())),
+            ..Proof::default()
+        }
+    }
+    let in_header = count_checks(|it| it.headers([("token", guess())].into_iter().collect())).await;
+    assert!(in_header < count_checks(|it| it).await);
+    assert_eq!(count_checks(|it| it.proof(at("/?token="))).await, in_header);
+    assert_eq!(count_checks(|it| it.proof(at("/"))).await, in_header);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_clients_of_a_trusted_proxy_are_separate_sources_on_adopted_connections() {
+    fn forward(channel: Channel, client: &str) -> Channel {
+        channel.headers([("x-forwarded-for", client)].into_iter().collect())
+    }
+    for (trusted, delays) in [("192.0.2.1", 100 + 100), ("192.0.2.2", 100 + 200)] {
+        let server = NApp::builder("server")
+            .trusted_proxies([trusted.parse().unwrap()])
+            .policy(|_: &Applicant| Decision::Refuse);
+        let server = server.start().await.unwrap();
+        let start = Instant::now();
+        let ann = Nat(server.clone(), |it| forward(it, "198.51.100.1"));
+        let bob = Nat(server.clone(), |it| forward(it, "198.51.100.2"));
+        assert!(join_by(ann, "ann", "").await.is_none());
+        assert!(join_by(bob, "bob", "").await.is_none());
+        assert_eq!(start.elapsed().as_millis(), delays);
+    }
+}
+
+#[tokio::test]
+async fn debug_output_and_errors_omit_the_query() {
+    let proof = Proof {
+        path: Some("/nacp?token=sesame".into()),
+        ..Proof::default()
+    };
+    let url: nacp_net::SocketUrl = "ws://host/nacp?token=sesame".parse().unwrap();
+    let no_scheme = "host/nacp?token=sesame".parse::<nacp_net::SocketUrl>();
+    let (io, _) = tokio::io::duplex(1);
+    let invalid = nacp::websocket::WebSocket::connect(io, "ws://host/nacp?token=sesame x").await;
+    let text = format!("{proof:?} {url:?} {no_scheme:?} {invalid:?}");
+    assert!(text.contains("/nacp") && !text.contains("sesame"), "{text}");
 }

@@ -50,7 +50,10 @@ impl Driver {
     }
 
     /// Takes over a connection that was accepted elsewhere.
-    pub fn accept(self: &Arc<Self>, channel: Channel) {
+    pub fn accept(self: &Arc<Self>, mut channel: Channel) {
+        if let Some(amend) = &self.options.on_accept {
+            channel = amend(channel);
+        }
         let source = source_of(channel.peer_address(), channel.peer_proof());
         self.attach(channel, Origin::Accepted(source), Weak::new());
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use nacp_net::{Listener, Transport};
+use nacp_net::{Channel, Listener, Transport};
 use nacp_proto::Payload;
 use nacp_store::JobStorage;
 
@@ -20,6 +20,8 @@ pub struct Options {
     pub policy: Option<Arc<dyn RegisterPolicy>>,
     /// Decides in place of `policy`.
     pub admission_policy: Option<AdmissionPolicy>,
+    /// Amends each accepted connection before its source is determined, as with the client's address behind a proxy.
+    pub on_accept: Option<Box<dyn Fn(Channel) -> Channel + Send + Sync>>,
     /// Connects a gateway to other gateways.
     pub fabric: Option<Arc<dyn Fabric>>,
     /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`](crate::Driver::restore).
@@ -52,6 +54,7 @@ impl Options {
             transport,
             policy: None,
             admission_policy: None,
+            on_accept: None,
             fabric: None,
             storage: None,
             hub: None,
