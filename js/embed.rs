@@ -56,6 +56,7 @@ modules! {
     "src/link/holder.js",
     "src/link/link.js",
     "src/link/listeners.js",
+    "src/link/logins.js",
     "src/link/outage.js",
     "src/link/responder.js",
     "src/link/sentinel.js",

@@ -3,6 +3,7 @@
 import type { Throttle } from "./src/transport/admission.js";
 import type { Limits } from "./src/base/limits.js";
 import type { Link } from "./src/link/link.js";
+import type { Logins } from "./src/link/logins.js";
 import type { Memory } from "./src/base/memory.js";
 import type { Decl, Options, Warning } from "./nacp.js";
 
@@ -12,6 +13,7 @@ export interface App extends Pick<Options, "admit"> {
   isClosed: boolean;
   limits: Limits;
   links: Map<string, Link>;
+  logins: Logins;
   memory: Memory;
   options: { grace: number };
   throttle: Throttle;

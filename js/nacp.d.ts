@@ -493,6 +493,14 @@ export class NApp<Api = unknown> {
    * those that are lost or refused. A page calls this itself when it becomes visible or goes online.
    */
   networkChanged(): void;
+  /**
+   * Call this after a login or a logout. It closes the connections that this app has dialled, and dials at once with the current cookies
+   * and the results of the `auth` and `httpHeaders` functions, also after a refusal. Each `Link` stays usable.
+   *
+   * If a server isolates its users and names another one, earlier requests, watches and subscriptions fail with `user-changed`. Otherwise
+   * they resume. Later ones wait for the new connection, and fail with `user-changed` at such a server if this is called again first.
+   */
+  reauthenticate(): void;
   /** Node only. Listens on `HOST:PORT`, `tls://HOST:PORT` or `ws://HOST:PORT`, and resolves with the address. Port 0 picks a free port. */
   listen(address: string): Promise<string>;
   /** Sends an event to the apps that have subscribed to its name. It confirms nothing: a full queue drops it, with the warning `notify-dropped`. */
@@ -912,12 +920,13 @@ export class Subscription<P = any> implements AsyncIterable<{ name: string; payl
   readonly missed?: number;
   /** No event is added after this call. Events that arrived earlier can still be read. */
   unsubscribe(): Promise<void>;
+  /** Throws `user-changed` after the last event if the peer has come to know this app as another user. */
   [Symbol.asyncIterator](): AsyncIterator<{ name: string; payload: P }>;
 }
 
 /** A failed request or connection attempt. */
 export class RequestError extends Error {
-  /** The reason code: `processor-failed`, `timeout`, `peer-gone`, `session-lost`, `forbidden`, … */
+  /** The reason code: `processor-failed`, `timeout`, `peer-gone`, `session-lost`, `user-changed`, `forbidden`, … */
   readonly reason: string;
   /**
    * The kind of failure, if known: `aborted`, `dependency-failed`, `expired`, `not-found`, `panicked`, `permanent`, `timed-out`,

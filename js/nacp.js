@@ -15,6 +15,7 @@ import { Handlers } from "./src/worker/handlers.js";
 import { Ledger } from "./src/streams/ledger.js";
 import { PROTOCOL, resolveLimits } from "./src/base/limits.js";
 import { Link } from "./src/link/link.js";
+import { Logins } from "./src/link/logins.js";
 import { Memory } from "./src/base/memory.js";
 import { watchPage } from "./src/transport/page.js";
 import { accept } from "./src/routing/registering.js";
@@ -80,6 +81,7 @@ export class NApp {
     this.app = app ?? `js-${this.random(4)}`;
     if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
     this.limits = resolveLimits(limits);
+    this.logins = new Logins(2 * this.limits.maxLinks, (peer) => this.#links.has(peer));
     this.memory = new Memory(this.limits.memoryMax);
     this.streamLedger = new Ledger(this.limits, this.memory);
     this.unregistered = new Unregistered(this.limits.maxUnregisteredPeers);
@@ -158,6 +160,18 @@ export class NApp {
   networkChanged() {
     for (const link of this.#links.values()) if (link.isDirect) link.challenge();
     this.#dialler.skipBackoff();
+    this.router.skipBackoff();
+  }
+
+  /** Dials again with the current credentials, after a login or a logout. */
+  reauthenticate() {
+    if (this.isClosed) return;
+    this.logins.reauthenticate((app) => this.#links.get(app)?.isAccepted === true);
+    this.#dialler.reauthenticate();
+    const links = [...this.#links.values()].filter((link) => !link.isAccepted && (link.isDirect || link.via || this.keeps(link)));
+    // A link that goes offline calls the application, which may use any other.
+    for (const link of links) link.expectUser();
+    for (const link of links) if (link.isDirect) link.endAdmission();
     this.router.skipBackoff();
   }
 

@@ -17,6 +17,7 @@ const MEANING = {
   "session-lost": "the app has restarted, or dropped the link at its memory limit or after the grace period, so the outcome is unknown",
   "too-large": "the message exceeds the maximum size that the app or its gateway accepts",
   "transport-closed": "the peer closed the connection; check the scheme of the address and any client certificate",
+  "user-changed": "the user has changed since the request was made, so it is not sent again; it may have run as its own user",
   "version-mismatch": "the peer uses an incompatible protocol version",
   detached: "this handle no longer follows its job",
   exposed: "refusing to send a credential in plain text: use wss://, tls:// or a loopback address",

@@ -115,11 +115,25 @@ export class Stream {
 
 /** The events of another app that a pattern matches: `for await (const { name, payload } of subscription)`. */
 export class Subscription extends Stream {
+  #failure;
+
   constructor(link, pattern) {
     super();
     this.pattern = pattern;
     /** Ends it. So does leaving its loop. */
     this.unsubscribe = this.left = () => link.unsubscribe(this);
+  }
+
+  /** Like `end`, but the reader gets this error after the last event. */
+  fail(error) {
+    if (!this.hasEnded) this.#failure = error;
+    this.end();
+  }
+
+  async next() {
+    const result = await super.next();
+    if (result.done && this.#failure) throw this.#failure;
+    return result;
   }
 }
 

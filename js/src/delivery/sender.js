@@ -29,6 +29,7 @@ export const CHUNK = 256 << 10;
  * @property {string} state
  * @property {boolean} isNative
  * @property {Peer} peer
+ * @property {(login: number) => boolean} allows Returns whether the requests of a login may be sent to the peer.
  * @property {import("../base/memory.js").Account} account
  */
 

@@ -30,6 +30,7 @@ export class Job extends Stream {
   #rejectResponse;
   #isJoin;
   #options;
+  #login;
   #submission = new Submission();
   #signals = new Signals();
   #parts = new PartCounter();
@@ -64,7 +65,7 @@ export class Job extends Stream {
   #isFinished = false;
   /** Ends the wait for a lost worker. */
   #stopReconnecting;
-  /** On a `forever` link: the controller that ends the job if it is held, now or later. */
+  /** On a link that holds requests: the controller that ends the job if it is held, now or later. */
   #holding;
   #isHeld = false;
   /** Whether the latest request may have waited in the worker's queue. */
@@ -90,7 +91,8 @@ export class Job extends Stream {
     super();
     this.#link = link;
     this.#options = options;
-    if (link.isForever && !options.isNeverHeld) this.#holding = new AbortController();
+    this.#login = options.login ?? link.login;
+    if (link.isHolding && !options.isNeverHeld) this.#holding = new AbortController();
     this.#isJoin = name === "NApp.join";
     this.name = this.#isJoin ? argument : name;
     this.#outcome = this.#follow(name, argument).then(
@@ -151,8 +153,9 @@ export class Job extends Stream {
     const { key, timeout, headers } = this.#options;
     this.#options.headers &&= { ...headers };
     this.#signals.retain();
-    const attempt = (giveBack) => this.#submit(name, argument, until, false, (wasQueued) => this.#takeBack(giveBack, wasQueued));
-    return this.#link.holder.send(attempt, { size: argument.length, timeout, isKeyed: Boolean(key), signal: this.#holding.signal });
+    const attempt = (giveBack) => this.#submit(name, argument, until, false, giveBack && ((wasQueued) => this.#takeBack(giveBack, wasQueued)));
+    const terms = { size: argument.length, timeout, isKeyed: Boolean(key), signal: this.#holding.signal, login: this.#login };
+    return this.#link.holder.send(attempt, terms);
   }
 
   /** A resubmission that is given back keeps its signals. It is not held, because an earlier request may have started the job. */
@@ -195,7 +198,8 @@ export class Job extends Stream {
     if (mode === "abort") this.#submission.id ??= this.id;
     const { target, payload } = this.#isJoin ? { target: name, payload: argument } : this.#submission.request(worker, name, argument, scheduling);
     this.#hasOutcome = this.#isConfirmed = this.#isRequestAccepted = false;
-    const response = this.#link.ask("event", target, payload, { key, headers, timeout: until - performance.now(), job: this, giveBack });
+    const options = { key, headers, timeout: until - performance.now(), job: this, giveBack, login: this.#login };
+    const response = this.#link.ask("event", target, payload, options);
     // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
     if (!this.lost && !this.#isHeld && (!isResubmission || worker.wire < 2)) this.#signals.attach(this.#link, this.id);
     if (mode === "abort" && target === "NApp.join") this.#signals.send("abort").catch(() => {});
@@ -236,7 +240,7 @@ export class Job extends Stream {
     const controller = new AbortController();
     this.#stopReconnecting = () => controller.abort(error);
     const timer = until === Infinity ? undefined : new Deadline(this.#stopReconnecting, Math.min(until - performance.now(), MAX_TIMER));
-    return this.#link.awaitOnline(controller.signal).finally(() => timer?.cancel());
+    return this.#link.awaitOnline(controller.signal, this.#login).finally(() => timer?.cancel());
   }
 
   /** Whether the application reads the job, or has given it something to deliver. */
@@ -321,6 +325,7 @@ export class Job extends Stream {
   }
 
   async #sendSignal(kind, value) {
+    if (!this.#link.allows(this.#login)) throw new RequestError("user-changed");
     // The value is copied, because the signal may be encoded much later.
     const copy = () => (value === undefined ? undefined : new Encoded(value));
     const isFollowed = !this.#isFinished && !this.#isAbandoned;
@@ -335,7 +340,7 @@ export class Job extends Stream {
 
   /** A worker acknowledges a signal for a request that has ended, but does not deliver it. */
   async #signalByJoining(kind, value) {
-    const job = this.#link.join(this.name, this.#options.key);
+    const job = new Job(this.#link, "NApp.join", this.name, { key: this.#options.key, login: this.#login });
     job.release();
     try {
       await job.accepted();

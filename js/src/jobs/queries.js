@@ -12,7 +12,8 @@ import { STAGES } from "./stages.js";
 /** @typedef {import("../../nacp.js").JobSelector} JobSelector */
 /** @typedef {{ jobs: JobRecord[], next?: number | bigint } & import("../../nacp.js").FilterNotes} Page */
 /** @typedef {{ timeout?: number }} Options */
-/** @typedef {import("./batches.js").Hub & Pick<import("../../nacp.js").Link, "history" | "jobs"> & { caller: string }} Self */
+/** @typedef {{ caller: string, withLogin(options?: Options): Options }} Caller */
+/** @typedef {import("./batches.js").Hub & Pick<import("../../nacp.js").Link, "history" | "jobs"> & Caller} Self */
 
 /**
  * Returns the id by which an app knows a job, looking it up if only the key is given.
@@ -153,9 +154,10 @@ export class Queries {
    * @this {Self}
    * @param {JobSelector} job
    * @param {string} kind
-   * @param {Options} [options]
+   * @param {Options} [given]
    */
-  async controlJob(job, kind, options) {
+  async controlJob(job, kind, given) {
+    const options = this.withLogin(given);
     const { name, key } = job;
     const id = await idOf(this, job, options);
     try {
@@ -173,10 +175,11 @@ export class Queries {
    * @this {Self}
    * @param {string} name
    * @param {string} key
-   * @param {Options} [options]
+   * @param {Options} [given]
    * @returns {Promise<import("../../nacp.js").JobStatus | undefined>}
    */
-  async status(name, key, options) {
+  async status(name, key, given) {
+    const options = this.withLogin(given);
     if (!name || !key) throw new TypeError("`status` requires the name and the key of a job");
     try {
       for await (const record of this.history({ name, key }, options)) return record;

@@ -39,15 +39,15 @@ export class StreamJob {
    * @param {Link} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {import("../../nacp.js").StreamOptions & { isNeverHeld?: boolean }} options A watch repeats its requests itself.
+   * @param {import("../../nacp.js").StreamOptions & { isNeverHeld?: boolean, login?: number }} options A watch repeats its requests itself.
    */
-  constructor(link, name, argument, { input, timeout, headers, isNeverHeld }) {
+  constructor(link, name, argument, { input, timeout, headers, isNeverHeld, login }) {
     this.name = name;
     this.#link = link;
     this.#source = new Source(input === undefined ? missingInput(name) : input);
     const pair = (this.#pair = link.multiplexer.open());
     const refusal = pair.isClosed ? noMemory() : undefined;
-    const options = { timeout, headers, refusal, isNeverHeld, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
+    const options = { timeout, headers, refusal, isNeverHeld, login, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
     this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], options);
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     // The error of a source must reach an application that only reads the output.

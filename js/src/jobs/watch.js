@@ -15,6 +15,8 @@ import { cooperate, queueTask, rejectCooperatively } from "../base/turn.js";
  * What a watch needs of its link, beyond what its streams do.
  * @typedef {object} ObservedLink
  * @property {string} state
+ * @property {number} login
+ * @property {(login: number) => boolean} allows
  * @property {string | undefined} finalReason
  * @property {Error | undefined} connectionError
  * @property {(observer: () => void) => () => void} observe
@@ -50,6 +52,7 @@ export class Watch {
   #unobserve;
   #unwatchSignal;
   #reopening;
+  #login;
   #link;
 
   /**
@@ -61,6 +64,7 @@ export class Watch {
   constructor(link, name, argument, { timeout, headers, signal, keepTrying }) {
     this.name = name;
     this.#link = link;
+    this.#login = link.login;
     this.#reopening = new Reopening({ hasHeaderFunction: typeof headers === "function", keepsTrying: keepTrying });
     this.#unwatchSignal = signal && onAbort(signal, () => this.#abort(signal.reason));
     this.#unobserve = link.observe(() => this.#handleLinkChange());
@@ -177,7 +181,7 @@ export class Watch {
     const headers = typeof source === "function" ? await this.#computeHeaders(source) : source;
     if (this.#end) return;
     this.#reopening.handleRequest(performance.now());
-    this.#job = new StreamJob(this.#link, this.name, argument, { headers, isNeverHeld: true });
+    this.#job = new StreamJob(this.#link, this.name, argument, { headers, isNeverHeld: true, login: this.#login });
     this.#job.onstate = () => {
       this.#reopening.handleStatus(performance.now());
       this.#reportState();
@@ -213,7 +217,7 @@ export class Watch {
   }
 
   #handleLinkChange() {
-    const reason = this.#link.finalReason;
+    const reason = this.#link.allows(this.#login) ? this.#link.finalReason : "user-changed";
     // After `disconnect`, a watch ends like a request that was open, and not like a new one.
     if (reason) return this.#finish(new RequestError(reason === "no-route" ? "peer-gone" : reason), true);
     this.#wakeAttempt?.();

@@ -18,6 +18,7 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @typedef {object} Call
  * @property {string} type
  * @property {Job} [job]
+ * @property {number} [login]
  * @property {boolean} isAcked
  * @property {(answer: Answer) => void} resolve
  * @property {(error: unknown) => void} reject
@@ -37,6 +38,7 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @property {(id: string) => void} [sent] Called before the message goes out.
  * @property {AbortSignal} [signal] Drops the call.
  * @property {GiveBack} [giveBack]
+ * @property {number} [login] Absent for a message that belongs to the session, and to no user.
  */
 
 /** The reasons for which a message ends because there is no link. */
@@ -54,7 +56,7 @@ export class Calls {
   #sender;
 
   /**
-   * @param {import("../delivery/sender.js").LinkState & { probe(): void }} link
+   * @param {import("../delivery/sender.js").LinkState & { probe(): void, checkLogin(login: number): string | undefined }} link
    * @param {import("../delivery/sender.js").Sender} sender
    */
   constructor(link, sender) {
@@ -95,11 +97,11 @@ export class Calls {
    * @param {CallOptions} options
    * @returns {Promise<Answer>}
    */
-  start(type, meta, { payload, timeout, job, sent, signal, giveBack }) {
+  start(type, meta, { payload, timeout, job, sent, signal, giveBack, login }) {
     return new Promise((resolve, reject) => {
       const message = this.#sender.encode(type, meta, payload);
       const { id } = message;
-      const call = this.#add(id, { type, job, resolve, reject, giveBack });
+      const call = this.#add(id, { type, job, resolve, reject, giveBack, login });
       if (signal) call.unwatch = onAbort(signal, () => this.drop(id, signal.reason));
       job?.requested(id);
       if (job) this.scheduleProbe(job.probeInterval);
@@ -118,7 +120,9 @@ export class Calls {
         if (reason) call.lose(reason, !sentTo && UNLINKED.has(reason));
         else if (!meta.key) job?.stands(/** @type {any} */ ({}));
       };
-      this.#sender.send(message, { settle, isLast: type === "unregister" });
+      const refusal = login === undefined ? undefined : this.#link.checkLogin(login);
+      if (refusal) settle(refusal);
+      else this.#sender.send(message, { settle, isLast: type === "unregister" });
     });
   }
 
@@ -198,6 +202,15 @@ export class Calls {
     for (const call of [...this.#byId.values()]) call.lose(reason);
   }
 
+  /** An app's first tag drops no link, but may rule out calls that are in it. */
+  failOtherUsers() {
+    for (const [id, { login, lose }] of [...this.#byId]) {
+      if (login === undefined || this.#link.allows(login)) continue;
+      this.#sender.outbox.take(id, "user-changed");
+      lose("user-changed");
+    }
+  }
+
   forget() {
     this.#notices.discard();
     this.#byId.clear();
@@ -233,9 +246,9 @@ export class Calls {
   /**
    * Records a call, which removes itself when it ends.
    * @param {string} id
-   * @param {Pick<Call, "type" | "job" | "resolve" | "reject" | "giveBack">} fields
+   * @param {Pick<Call, "type" | "job" | "resolve" | "reject" | "giveBack" | "login">} fields
    */
-  #add(id, { type, job, resolve, reject, giveBack }) {
+  #add(id, { type, job, resolve, reject, giveBack, login }) {
     /** @type {<T>(done: (outcome: T) => void) => (outcome: T) => void} */
     const over = (done) => (outcome) => {
       call.timer?.cancel();
@@ -249,7 +262,7 @@ export class Calls {
       call.reject(new RequestError(reason));
     };
     /** @type {Call} */
-    const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject), lose, giveBack };
+    const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject), lose, giveBack, login };
     this.#byId.set(id, call);
     return call;
   }

@@ -1,5 +1,6 @@
 // @ts-check
 // Keeps the requests for a `forever` peer that have no link, or that the peer has not started, and sends them again.
+// Those for any other peer wait here only until it has named their user.
 
 import { onAbort } from "../jobs/abandon.js";
 import { RequestError, isUnavailable } from "../base/error.js";
@@ -11,7 +12,7 @@ const [MIN_RETRY, MAX_RETRY] = [100, 2000];
 /**
  * Sends a request once. If the request provably never started, it calls `giveBack` before it rejects.
  * @callback Attempt
- * @param {(wasQueued?: boolean) => void} giveBack `wasQueued` is whether a job has waited in the worker's queue.
+ * @param {((wasQueued?: boolean) => void) | undefined} giveBack `wasQueued` is whether a job has waited in the worker's queue.
  * @param {number | undefined} timeout The milliseconds that remain.
  * @returns {Promise<unknown>}
  */
@@ -19,6 +20,7 @@ const [MIN_RETRY, MAX_RETRY] = [100, 2000];
 /**
  * @typedef {object} Terms
  * @property {number} size In bytes.
+ * @property {number} login
  * @property {number} [timeout] In milliseconds.
  * @property {boolean} [isKeyed] Such a job outlasts any outage on every link, so neither the grace period nor the caps apply.
  * @property {AbortSignal} [signal] Ends the request when it is held.
@@ -38,6 +40,18 @@ const [MIN_RETRY, MAX_RETRY] = [100, 2000];
 
 /** @typedef {Terms & Progress} Request */
 
+/**
+ * What `Holder` needs of its link.
+ * @typedef {object} HoldingLink
+ * @property {string} app
+ * @property {string} state
+ * @property {boolean} isHolding
+ * @property {boolean} awaitsUser
+ * @property {string} [finalReason]
+ * @property {Error} [connectionError]
+ * @property {(login: number) => boolean} allows
+ */
+
 export class Holder {
   /** @type {Map<Request, () => void>} Each with the function that cancels its timer and its listener. */
   #held = new Map();
@@ -53,7 +67,7 @@ export class Holder {
 
   /**
    * @param {{ limits: import("../base/limits.js").Limits, options: { grace: number }, isClosed: boolean }} napp
-   * @param {{ app: string, state: string, isForever: boolean, connectionError?: Error }} link
+   * @param {HoldingLink} link
    */
   constructor(napp, link) {
     this.#napp = napp;
@@ -78,16 +92,26 @@ export class Holder {
     for (const request of [...this.#held.keys()].sort((one, other) => one.order - other.order)) this.#retry(request);
   }
 
-  /** Fails what is held if the peer is no longer waited for. */
+  /** Fails what is held if the peer is no longer waited for, or has named another user. */
   review() {
-    if (!this.#link.isForever) for (const request of this.#held.keys()) this.#fail(request, this.#unwanted());
+    for (const request of this.#held.keys()) this.#review(request);
+  }
+
+  /** @param {Request} request */
+  #review(request) {
+    const link = this.#link;
+    if (!link.allows(request.login)) return this.#fail(request, new RequestError("user-changed"));
+    if (link.isHolding) return;
+    // The peer may have named the user while the request was on its way here.
+    if (link.state === "online" && !link.finalReason && !request.refusal) this.#retry(request);
+    else this.#fail(request, this.#unwanted());
   }
 
   /** @param {Request} request */
   #try(request) {
     const hasTimeout = typeof request.timeout === "number";
     // A retry always has a link.
-    const isNew = this.#link.state === "dropped";
+    const isNew = this.#link.state === "dropped" || this.#link.awaitsUser;
     let isUnstarted = false;
     const giveBack = (wasQueued = false) => {
       isUnstarted = true;
@@ -96,7 +120,7 @@ export class Holder {
       if (!request.exceeds) this.#account(request, 1);
       if (wasQueued && !hasTimeout) request.until = Math.max(request.until, performance.now() + this.#napp.options.grace);
     };
-    const outcome = request.attempt(giveBack, hasTimeout ? request.until - performance.now() : undefined);
+    const outcome = request.attempt(this.#link.isHolding ? giveBack : undefined, hasTimeout ? request.until - performance.now() : undefined);
     outcome.then(request.resolve, (error) => (isUnstarted ? this.#hold(request, error) : request.reject(error)));
   }
 
@@ -117,7 +141,7 @@ export class Holder {
       unwatch?.();
     });
     if (signal?.aborted) this.#fail(request, signal.reason);
-    else if (!this.#link.isForever) this.#fail(request, this.#unwanted());
+    else this.#review(request);
   }
 
   /** @param {Request} request */
@@ -167,7 +191,8 @@ export class Holder {
   }
 
   #unwanted() {
-    return new RequestError(this.#napp.isClosed ? "terminated" : "no-route");
+    if (this.#napp.isClosed) return new RequestError("terminated");
+    return new RequestError(this.#link.finalReason === "unauthorized" ? "unauthorized" : "no-route");
   }
 
   /**

@@ -12,7 +12,7 @@ import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
 import { Holder } from "./holder.js";
-import { RECEIPT } from "../wire/ids.js";
+import { CLOSING, RECEIPT } from "../wire/ids.js";
 import { Job } from "../jobs/job.js";
 import { Lull } from "../delivery/lull.js";
 import { Multiplexer } from "../streams/multiplexer.js";
@@ -40,6 +40,8 @@ const UNREGISTER_INTERVAL = 1000;
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. It may announce fewer. */
 const RELAY_WINDOW = 4 << 20;
 const MIN_RELAY_WINDOW = 1 << 10;
+/** The option by which a request belongs to an earlier login. */
+const LOGIN = Symbol("login");
 
 export class Link extends Queries {
   #napp;
@@ -64,6 +66,8 @@ export class Link extends Queries {
   #displaced;
   /** Why the app is not waited for any more. */
   #refusal;
+  /** The first login whose requests wait outside this link, which may be another user's, until it is online again. */
+  #awaitedLogin;
 
   /** `online`, `offline` (kept for a while, with all that waits), or `dropped`. */
   state = "dropped";
@@ -114,21 +118,21 @@ export class Link extends Queries {
   }
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
-  async request(name, argument = {}, { timeout, headers, signal } = {}) {
+  async request(name, argument = {}, { timeout, headers, signal, [LOGIN]: login = this.login } = {}) {
     try {
       signal?.throwIfAborted();
-      const options = { timeout, headers, signal };
-      return (await (this.isForever ? this.#askPatiently(name, argument, options) : this.ask("ability", name, argument, options))).payload;
+      const options = { timeout, headers, signal, login };
+      return (await (this.isHolding ? this.#askPatiently(name, argument, options) : this.ask("ability", name, argument, options))).payload;
     } catch (error) {
       return rejectCooperatively(error);
     }
   }
 
-  #askPatiently(name, argument, { timeout, headers, signal }) {
+  #askPatiently(name, argument, { timeout, headers, signal, login }) {
     // The caller may change these objects while the request is held.
-    const [payload, options] = [new Encoded(argument), { headers: headers && { ...headers }, signal }];
+    const [payload, options] = [new Encoded(argument), { headers: headers && { ...headers }, signal, login }];
     const attempt = (giveBack, left) => this.ask("ability", name, payload, { ...options, timeout: left, giveBack });
-    return this.holder.send(attempt, { size: payload.length, timeout, signal });
+    return this.holder.send(attempt, { size: payload.length, timeout, signal, login });
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
@@ -159,8 +163,9 @@ export class Link extends Queries {
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
   subscribe(pattern) {
     const { responseTimeout, grace } = this.#napp.options;
-    const attempt = (giveBack, timeout) => this.#subscriptions.add(pattern, timeout, giveBack);
-    const added = this.isForever ? this.holder.send(attempt, { size: 0, timeout: grace }) : attempt(undefined, responseTimeout);
+    const { login } = this;
+    const attempt = (giveBack, timeout) => this.#subscriptions.add(pattern, login, timeout, giveBack);
+    const added = this.isHolding ? this.holder.send(attempt, { size: 0, timeout: grace, login }) : attempt(undefined, responseTimeout);
     return added.catch(rejectCooperatively);
   }
 
@@ -224,6 +229,61 @@ export class Link extends Queries {
     return this.#napp.waitsFor(this);
   }
 
+  /** Whether new requests wait until the app has named their user. */
+  get awaitsUser() {
+    return this.#awaitedLogin !== undefined && !this.finalReason;
+  }
+
+  /** Whether new requests go through the holder. */
+  get isHolding() {
+    return this.isForever || this.awaitsUser;
+  }
+
+  /** The login of a request that is made now. */
+  get login() {
+    return this.#napp.logins.current;
+  }
+
+  /** Returns options that bind all requests of one operation to the present login. */
+  withLogin(options) {
+    return { ...options, [LOGIN]: this.login };
+  }
+
+  allows(login) {
+    return this.#napp.logins.allows(login, this.app);
+  }
+
+  /** Returns why a request of this login must stay out of the outbox, if it must. */
+  checkLogin(login) {
+    if (!this.allows(login)) return "user-changed";
+    return login >= (this.#awaitedLogin ?? Infinity) ? "no-route" : undefined;
+  }
+
+  /** The next connection may be another user's. */
+  expectUser() {
+    this.#awaitedLogin ??= this.login;
+    this.#failOtherUsers();
+  }
+
+  /** Records the app's user tag, and drops the link if it is another user's. Returns whether it did: the handshake must then be repeated. */
+  dropIfOtherUser(tag) {
+    if (tag === undefined) return false;
+    // A link without a session stays, or a new tag at each register would repeat the handshake without end.
+    const isReplaced = this.#napp.logins.handleTag(this.app, tag) && this.state !== "dropped";
+    if (isReplaced) {
+      this.#awaitedLogin ??= this.login;
+      this.drop("user-changed");
+    }
+    this.#failOtherUsers();
+    return isReplaced;
+  }
+
+  /** Closes the link's own connection, and tells the app that no message has caused that (specification, rule 10.1.6). */
+  endAdmission() {
+    if (this.peer.wire >= 2) this.control("ack", { parentId: CLOSING });
+    this.lose("reauthenticating");
+  }
+
   get holder() {
     return (this.#holder ??= new Holder(this.#napp, this));
   }
@@ -251,18 +311,19 @@ export class Link extends Queries {
     return this.#refusal ?? (this.state === "dropped" && !this.#napp.keeps(this) ? "peer-gone" : undefined);
   }
 
-  /** Calls `observer` whenever `state` or `finalReason` may have changed. Returns the function that cancels this. */
+  /** Calls `observer` whenever `state`, `finalReason` or the user may have changed. Returns the function that cancels this. */
   observe(observer) {
     (this.#observers ??= new Set()).add(observer);
     return () => this.#observers.delete(observer);
   }
 
-  /** Like `online`. The signal ends the wait, and frees what it holds. */
-  async awaitOnline(signal) {
+  /** Like `online`. The signal ends the wait, and frees what it holds. So does another user than that of `login`. */
+  async awaitOnline(signal, login) {
     let wake;
     signal?.addEventListener("abort", () => this.#napp.waiting.delete(wake) && wake());
     for (;;) {
       signal?.throwIfAborted();
+      if (login !== undefined && !this.allows(login)) throw new RequestError("user-changed");
       if (this.#napp.isClosed && this.state === "dropped") this.#refusal ??= "terminated";
       // A link that was dropped may have a successor.
       const link = this.#refusal ? this : this.#napp.link(this.app);
@@ -289,6 +350,11 @@ export class Link extends Queries {
 
   get isDirect() {
     return this.state === "online" && this.via === undefined;
+  }
+
+  /** Whether the link is online by a connection that the peer, or its gateway, has dialled. */
+  get isAccepted() {
+    return this.state === "online" && !(this.channel?.gateway ?? this).#theirs.isDialled;
   }
 
   get isLeaving() {
@@ -451,10 +517,10 @@ export class Link extends Queries {
   }
 
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
-  ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack } = {}) {
+  ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack, login } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
-    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack });
+    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login });
   }
 
   dropCall(id, error) {
@@ -527,7 +593,8 @@ export class Link extends Queries {
     this.account.set("declaration", theirs.size);
     this.#sender.bind(channel);
     this.#theirs = { ...theirs, own: before.own };
-    this.#refusal = undefined;
+    this.#refusal = this.#awaitedLogin = undefined;
+    this.#napp.logins.confirm(this.app);
     this.decl = theirs.decl;
     this.#graceTimer?.cancel();
     this.#sender.discardOversized();
@@ -546,6 +613,8 @@ export class Link extends Queries {
     this.#heartbeat.start(this.via ? 1 : greet ? 0.5 : 0);
     this.#calls.scheduleProbe();
     if (!isUnchanged) this.#become("online");
+    // A callback may have reauthenticated.
+    if (this.channel !== channel) return;
     if (this.isNative || !this.#sentinel.isSet) this.#open(channel);
     else this.#checkSentinel(channel);
   }
@@ -576,6 +645,7 @@ export class Link extends Queries {
     this.#multiplexer?.handleSessionLoss();
     this.account.close();
     this.#forget();
+    this.reviewHeld();
     this.#become("dropped");
     channel?.close(reason);
   }
@@ -678,6 +748,13 @@ export class Link extends Queries {
     this.#notifyObservers();
     call(this.onstate, state);
     this.#napp.changed(this);
+  }
+
+  #failOtherUsers() {
+    this.#calls.failOtherUsers();
+    this.#subscriptions.failOtherUsers();
+    this.reviewHeld();
+    this.#notifyObservers();
   }
 
   #notifyObservers() {

@@ -2,10 +2,10 @@
 // The subscriptions that this app holds at one peer. They are made again when the peer has lost them.
 
 import { UNLINKED } from "./calls.js";
+import { RequestError } from "../base/error.js";
 import { Subscription, triggersItself } from "../base/stream.js";
 
-/** @typedef {Omit<Subscription, "missed"> & { id: string, isForNative?: boolean, missed?: number }} Held `id` is that of its latest subscribe. */
-/** @typedef {import("../base/error.js").RequestError} RequestError */
+/** @typedef {Omit<Subscription, "missed"> & { id: string, login: number, isForNative?: boolean, missed?: number }} Held `id` is that of its latest subscribe. */
 
 export class Subscriptions {
   /** @type {Map<string, Held>} */
@@ -39,11 +39,13 @@ export class Subscriptions {
 
   /**
    * @param {string} pattern
+   * @param {number} login
    * @param {number} timeout In milliseconds.
    * @param {() => void} [giveBack] Called if it fails for lack of a link. A subscription ends with its link, so it is safe to repeat.
    */
-  async add(pattern, timeout, giveBack) {
+  async add(pattern, login, timeout, giveBack) {
     const subscription = /** @type {Held} */ (/** @type {unknown} */ (new Subscription(this.#link, pattern)));
+    subscription.login = login;
     try {
       await this.#subscribe(subscription, timeout);
     } catch (error) {
@@ -74,6 +76,7 @@ export class Subscriptions {
 
   /** Keeps the subscriptions of a dropped link for `resume`, or ends them if it will not be restored. */
   suspend() {
+    this.failOtherUsers();
     this.#keep(this.established);
     for (const subscription of this.#lost) subscription.restart();
     if (!this.#isKept()) this.endSuspended();
@@ -85,6 +88,12 @@ export class Subscriptions {
 
   endSuspended() {
     for (const subscription of this.#takeLost()) subscription.end();
+  }
+
+  failOtherUsers() {
+    for (const subscription of [...this.#byId.values(), ...this.#lost]) {
+      if (!this.#link.allows(subscription.login)) subscription.fail(new RequestError("user-changed"));
+    }
   }
 
   /** Forgets the ids of the session. Suspended subscriptions stay. */
@@ -117,6 +126,7 @@ export class Subscriptions {
         // A subscribe that is repeated after `session-lost` gets `no-route` if the link was dropped meanwhile.
         const isUnlinked = reason === "peer-gone" || (reason === "no-route" && this.#link.state === "dropped");
         if (isUnlinked && this.#isKept()) this.#subscribeAgain([subscription]);
+        else if (reason === "user-changed") subscription.fail(new RequestError(reason));
         else subscription.end();
       });
     }
@@ -132,7 +142,7 @@ export class Subscriptions {
     const sent = (/** @type {string} */ id) => this.#byId.set((subscription.id = id), subscription);
     for (;;) {
       try {
-        return await this.#calls.start("subscribe", {}, { payload, timeout, sent });
+        return await this.#calls.start("subscribe", {}, { payload, timeout, sent, login: subscription.login });
       } catch (error) {
         const { reason } = /** @type {RequestError} */ (error);
         this.#byId.delete(subscription.id);

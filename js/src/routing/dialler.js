@@ -45,6 +45,7 @@ const IMPATIENT_WAIT = 1000;
  * @property {number} calls How many calls of `connect` are getting it online.
  * @property {Sleeper} sleeper Closed once the app is no longer wanted.
  * @property {number} wait The most milliseconds before the next redial.
+ * @property {boolean} [isUrgent] Whether the credentials have changed since the last dial.
  * @property {Failures} [failures]
  * @property {{ denials: Denials }} [forever]
  * @property {boolean} [isGateway] Unknown until the app has been online.
@@ -74,6 +75,8 @@ const IMPATIENT_WAIT = 1000;
 export class Dialler {
   /** @type {Map<string, Wish>} */
   #wishes = new Map();
+  /** @type {Map<string, Wish>} Those that have ended with `unauthorized`, and that new credentials revive. */
+  #refused = new Map();
   /** @type {Set<Pending>} */
   #pending = new Set();
   /** For the calls of `connect` that do not know their app yet. */
@@ -116,6 +119,7 @@ export class Dialler {
     const place = { addresses, auth, headers };
     const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0, sleeper: new Sleeper(), wait: FIRST_WAIT };
     this.#wishes.set(app, wish);
+    this.#refused.delete(app);
     if (forever) return this.#keepForever(wish, place, denials);
     wish.calls += 1;
     try {
@@ -176,6 +180,25 @@ export class Dialler {
     for (const wish of this.#wishes.values()) hurry(wish);
   }
 
+  /** Abandons the attempts that have read earlier credentials, and has each app dialled as soon as its link is offline. */
+  reauthenticate() {
+    for (const wish of this.#refused.values()) this.#revive(wish);
+    this.#refused.clear();
+    for (const wish of this.#wishes.values()) wish.isUrgent = !(wish.link.isDirect && wish.link.isAccepted);
+    this.#abandonObsolete();
+    this.skipBackoff();
+  }
+
+  /** @param {Wish} refused */
+  #revive({ link, place }) {
+    if ((this.#napp.links.get(link.app) ?? link) !== link) return;
+    const wish = { link, place, calls: 0, sleeper: new Sleeper(), wait: FIRST_WAIT };
+    this.#napp.links.set(link.app, link);
+    this.#wishes.set(link.app, wish);
+    link.revive();
+    this.#napp.keep(wish);
+  }
+
   /** @param {string[]} addresses Where a credential is to be sent. */
   #checkPrivate(addresses) {
     // With `env`, a loopback address is dialled directly.
@@ -197,6 +220,7 @@ export class Dialler {
 
   /** @param {Link} link */
   forget(link) {
+    if (this.#refused.get(link.app)?.link === link) this.#refused.delete(link.app);
     if (!this.redials(link)) return;
     this.#wishes.get(link.app)?.sleeper.close();
     this.#wishes.delete(link.app);
@@ -241,10 +265,12 @@ export class Dialler {
         const since = performance.now();
         while (link.isDirect) await new Promise((resolve) => this.#napp.waiting.add(resolve));
         if (performance.now() - since > wish.wait) wish.wait = FIRST_WAIT;
-        rotate(place().addresses);
+        // The address that this app has left by choice still has its session.
+        if (!wish.isUrgent) rotate(place().addresses);
       }
       const longest = this.#napp.handlers.hasWork ? Math.min(wish.wait, WORKER_WAIT) : wish.wait;
-      await sleeper.sleep(wish.failures?.restOf(place().addresses) || Math.random() * longest);
+      if (!wish.isUrgent) await sleeper.sleep(wish.failures?.restOf(place().addresses) || Math.random() * longest);
+      wish.isUrgent = false;
       wish.wait = Math.min(2 * wish.wait, LONGEST_WAIT);
       await this.#attempt(wish, place(), LONGEST_TRY, wish.forever?.denials).catch((error) => sleeper.isClosed || this.#redialFailed(wish, error));
     }
@@ -257,10 +283,11 @@ export class Dialler {
   #redialFailed(wish, error) {
     const { link } = wish;
     failuresOf(wish).last = error;
-    if (canHeal(error)) return;
+    if (canHeal(error) || wish.isUrgent) return;
     this.#warn(wish, error);
     if (!(error instanceof FinalRefusal)) return;
     if (!wish.forever) this.#stopDialling(link, error.reason);
+    if (!wish.forever && error.reason === "unauthorized") this.#refused.set(link.app, wish);
     if (link.state !== "online") this.#napp.cancelAttempts(link, error.reason);
   }
 
@@ -336,15 +363,35 @@ export class Dialler {
   }
 
   /**
+   * Repeats an attempt at once if its credentials have become stale, or its link has turned out to be another user's.
+   * @template T
+   * @param {(isStale: () => boolean) => Promise<T>} attempt
+   */
+  async #asCurrentUser(attempt) {
+    const { logins } = this.#napp;
+    for (;;) {
+      const { reauthenticated } = logins;
+      const isStale = () => logins.reauthenticated !== reauthenticated;
+      try {
+        return await attempt(isStale);
+      } catch (error) {
+        if (!isStale() && !(error instanceof OtherUser)) throw error;
+      }
+    }
+  }
+
+  /**
    * Who answers at an address.
    * @param {{ address: string } & Pick<Place, "headers">} where
    * @param {Share} share
    * @returns {Promise<string>}
    */
   async #ask({ address, headers }, share) {
-    this.#checkWanted(this.#sleeper);
     const payload = { isGateway: false, decl: this.#napp.decl };
-    const { answer, channel } = await this.#exchange({ address, credentials: { headers }, to: "*", payload, share }, () => this.#sleeper.isClosed);
+    const { answer, channel } = await this.#asCurrentUser((isStale) => {
+      this.#checkWanted(this.#sleeper);
+      return this.#exchange({ address, credentials: { headers }, to: "*", payload, share }, () => this.#sleeper.isClosed || isStale());
+    });
     channel.close();
     return answer.from;
   }
@@ -359,7 +406,7 @@ export class Dialler {
     /** @param {RequestError} error */
     const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish, error);
     /** @type {Attempt} */
-    const attempt = (address, share) => this.#register(wish, { address, auth, headers }, share);
+    const attempt = (address, share) => this.#asCurrentUser((isStale) => this.#register(wish, { address, auth, headers }, share, isStale));
     return tryEach(addresses, limit, wish.forever && addresses === wish.place?.addresses ? this.#withRests(wish, attempt) : attempt, { onskipped, denials });
   }
 
@@ -375,8 +422,8 @@ export class Dialler {
       const refusal = wish.failures?.refusalAt(address);
       if (refusal) throw refusal;
       return attempt(address, share).catch((error) => {
-        // A later `connect` may have brought other credentials.
-        if (isRefusal(error) && wish.place === place) {
+        // A later `connect` or `reauthenticate` may have brought other credentials.
+        if (isRefusal(error) && wish.place === place && !wish.isUrgent) {
           failuresOf(wish).rest(address, error);
           this.#warn(wish, error);
         }
@@ -390,8 +437,11 @@ export class Dialler {
    * @param {Wish} wish
    * @param {{ address: string } & Omit<Place, "addresses">} where
    * @param {Share} share
+   * @param {() => boolean} isStale
    */
-  async #register({ link, sleeper }, { address, auth, headers }, share) {
+  async #register(wish, { address, auth, headers }, share, isStale) {
+    const { link, sleeper } = wish;
+    wish.isUrgent = false;
     this.#checkWanted(sleeper);
     if (link.isDirect) return false;
     const { id, app } = link;
@@ -399,14 +449,18 @@ export class Dialler {
     const { session } = link.peer;
     const payload = { ...this.#napp.describe(link), ...(session && { holds: [session] }) };
     // The peer would resume a session that the link has dropped, and replay its messages in vain.
-    const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id;
+    const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id || isStale();
     try {
       const { answer, early, channel } = await this.#exchange({ address, credentials: { auth, headers }, to: app, payload, share }, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
+      if (!error && !isObsolete() && link.dropIfOtherUser(peer?.user)) {
+        channel.close();
+        throw new OtherUser();
+      }
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
       if (!error && !isObsolete() && !link.dropIfDisplaced(peer)) {
-        bind(this.#napp, channel, link, { ...peer, size: answer.size }, early);
+        bind(this.#napp, channel, link, { ...peer, size: answer.size, isDialled: true }, early);
         return true;
       }
       if (error && error.reason !== "appId-in-use") channel.demote?.();
@@ -447,6 +501,9 @@ export class Dialler {
 
 /** Its reason alone does not show that the app has sent it: the bytes of another protocol cause `version-mismatch` too. */
 class FinalRefusal extends RequestError {}
+
+/** The register has announced the link of the previous user, which is dropped now. */
+class OtherUser extends Error {}
 
 /**
  * Returns the error for the response to a register, unless `app` has accepted that.

@@ -243,6 +243,8 @@ export function bind(napp, channel, link, theirs, early, greet) {
   // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
   const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);
   link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : `app ${link.app}` }, greet);
+  // A callback may have reauthenticated.
+  if (link.channel !== channel) return;
   const receive = (bytes) => {
     if (napp.router.isGateway(link)) return receiveRelayed(napp, link, bytes);
     const message = parse(napp, bytes);

@@ -360,6 +360,7 @@ export class Router {
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link) }, maxBytes, peer);
     const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
     if (resumes) {
+      if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
       introduction.finish();
       return link.reroute(new Relay(uplink), respond);
     }
@@ -399,13 +400,10 @@ export class Router {
       this.#introductionOf(link).forget();
       return this.#introduce(link, uplink);
     }
-    if (link.channel?.gateway === uplink.gateway && link.knows(peer)) return;
-    if (!this.#isAdmitted(uplink, link)) return this.#admitResponder(uplink, link);
-    if (link.dropIfDisplaced(peer)) {
-      // A link that is wanted has already begun to search.
-      const next = this.wants(link) ? undefined : this.#open(link.app);
-      return next && this.#search(next, uplink);
-    }
+    const isBound = link.channel?.gateway === uplink.gateway && link.knows(peer);
+    if (!isBound && !this.#isAdmitted(uplink, link)) return this.#admitResponder(uplink, link);
+    if (link.dropIfOtherUser(peer.user) || link.dropIfDisplaced(peer)) return this.#searchAfterDrop(link, uplink);
+    if (isBound) return;
     const early = this.#introductionOf(link).finish();
     link.bind(new Relay(uplink), { ...peer, size, source: `app ${link.app}` });
     if (link.isNative) link.readCurrent(id, payload);
@@ -464,6 +462,16 @@ export class Router {
   #search(link, uplink) {
     this.#introductionOf(link).restart();
     this.#introduce(link, uplink);
+  }
+
+  /**
+   * @param {Link} link
+   * @param {Uplink} uplink
+   */
+  #searchAfterDrop(link, uplink) {
+    // A link that is wanted has already begun to search.
+    const next = this.wants(link) ? undefined : this.#open(link.app);
+    if (next) this.#search(next, uplink);
   }
 
   /**

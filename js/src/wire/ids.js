@@ -6,6 +6,9 @@ const NATIVE = /^[\da-f]{8}-[\da-f]{4}-8[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$
 /** The parent id of a receipt: an ACK that reports the progress of a slow transfer (specification, section 4.8). */
 export const RECEIPT = "ffffffff-ffff-8ffc-8000-000000000000";
 
+/** The parent id of the ACK that announces a deliberate close (specification, rule 10.1.6). */
+export const CLOSING = "ffffffff-ffff-8ffc-8000-000000000002";
+
 /**
  * Returns whether an id has the form that only native apps use.
  * @param {string} id

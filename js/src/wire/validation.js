@@ -98,9 +98,12 @@ const PAYLOADS = {
   "NApp.supersede": schema({ name: isString, key: isKey }),
 };
 
+const MAX_USER_TAG_BYTES = 64;
+
 const PEER = schema({}, { instance: isId, link: isId, session: isId, wire: isCount, maxMessageBytes: isCount, decl: isRecord });
 /** These are apart, because an invalid one is ignored. */
 const GATEWAY = schema({}, { relayWindow: isCount });
+const USER = schema({}, { user: (tag) => fits(tag, MAX_USER_TAG_BYTES) });
 const UNREGISTER = schema({ link: isId }, { started: isIds });
 const OPEN_REQUESTS = schema({ open: isIds, until: Number.isFinite });
 
@@ -184,7 +187,7 @@ export function parsePeer(payload, maxDeclBytes) {
   const isEntries = (list) => Array.isArray(list) && list.every((entry) => isRecord(entry) && isString(entry.name));
   if (!Object.values(decl).every(isEntries)) return { refusal: "malformed" };
   if (!isWithin(decl, maxDeclBytes)) return { refusal: "limit-reached" };
-  return { peer: { ...peer, ...pick(payload, GATEWAY), decl, isGateway: payload.isGateway === true } };
+  return { peer: { ...peer, ...pick(payload, GATEWAY), ...pick(payload, USER), decl, isGateway: payload.isGateway === true } };
 }
 
 /**
