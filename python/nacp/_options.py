@@ -74,6 +74,8 @@ class ServeOptions(ConnectOptions, total=False):
     listen: str | Sequence[str] | None
     #: The secret of each app id or prefix that may connect.
     secrets: Mapping[str, str] | None
+    #: Whether each app sees only its own jobs and keys. It needs `secrets` or a CA, and a hub refuses it.
+    isolate_users: bool
     #: How long outcomes are retained.
     keep_results: Duration | None
 
@@ -206,6 +208,7 @@ def settings(options: Mapping[str, Any], default_name: str) -> dict[str, object]
         "tls": options.get("tls"),
         "listen": [listen] if isinstance(listen, str) else list(listen),
         "secrets": options.get("secrets"),
+        "isolate_users": options.get("isolate_users", False),
         "store": options.get("store"),
         "keep_results": millis(options.get("keep_results")),
     }

@@ -171,9 +171,10 @@ impl From<StartError> for Failure {
             StartError::OpenHub { address, .. } => Self::invalid(format!(
                 "refusing to run a hub on `{address}` while any app may work on its jobs: pass `workers`, or use loopback"
             )),
-            StartError::App(_) | StartError::DuplicateHandler(_) | StartError::Schedule(_) => {
-                Self::invalid(error)
-            }
+            StartError::App(_)
+            | StartError::DuplicateHandler(_)
+            | StartError::Schedule(_)
+            | StartError::Isolation(_) => Self::invalid(error),
             _ => Self::new("StartError", "start", error),
         }
     }

@@ -26,6 +26,8 @@ pub(crate) struct Settings {
     #[serde(default)]
     listen: Vec<String>,
     secrets: Option<BTreeMap<AppId, String>>,
+    #[serde(default)]
+    isolate_users: bool,
     store: Option<PathBuf>,
     keep_results: Option<u64>,
     hub: Option<HubSettings>,
@@ -100,6 +102,9 @@ impl Settings {
             (None, true) => builder.policy(Certificates),
             (None, false) => builder,
         };
+        if self.isolate_users {
+            builder = builder.isolate_users();
+        }
         let keep_results = self.keep_results.map(Duration::from_millis);
         let open =
             |path| JobStore::open(path).map_err(|it| Failure::new("StartError", "store", it));

@@ -52,6 +52,16 @@ def test_a_gateway_routes_to_any_worker_or_to_a_named_one(app, farm):
             gateway.queues()
 
 
+def test_a_worker_that_isolates_its_users_gives_each_its_own_keys(app):
+    secrets = {"ann": "one", "bob": "two"}
+    with nacp.work(app, listen="127.0.0.1:0", secrets=secrets, isolate_users=True) as worker:
+        for name, secret in secrets.items():
+            with nacp.connect(worker.target, name=name, auth=secret) as peer:
+                assert peer.run("echo", name, key="k").result() == name
+    with pytest.raises(ValueError, match="cannot isolate users"):
+        nacp.work(app, listen="127.0.0.1:0", isolate_users=True)
+
+
 def test_secrets_admit_apps_and_only_listed_workers_get_jobs(app, farm):
     secrets = {"me": "one", "workers/*": "two"}
     with nacp.start_hub(farm.folder / "jobs.redb", ["echo"], secrets=secrets, workers=["workers/*"]) as hub:
