@@ -4,6 +4,7 @@
 mod messages;
 mod reports;
 mod settlement;
+mod warnings;
 
 pub(crate) use messages::{NO_PLACE, Tag, is_aside, read};
 
@@ -24,6 +25,7 @@ use crate::sharing::Sharing;
 use crate::timers::{Alarm, Timer, Timers};
 use crate::wire_level::WireLevel;
 use crate::{Event, PeerId, Transmit};
+use warnings::WarningLimit;
 
 /// The size of the buffer that control messages share. `BytesMut` renews a used buffer at its first size only from 1 KiB.
 const CONTROL_BUFFER: usize = 1024;
@@ -57,6 +59,7 @@ pub(crate) struct Out {
     beats: VecDeque<(Instant, LinkKey)>,
     beat_alarm: Alarm,
     interest: Interest,
+    warnings: WarningLimit,
     is_terminating: bool,
     pub(crate) reports_unsent: bool,
     pub(crate) reports_unstarted: bool,
@@ -96,6 +99,7 @@ impl Out {
             beats: VecDeque::new(),
             beat_alarm: Alarm::of(Timer::Beats),
             interest: Interest::NONE,
+            warnings: WarningLimit::new(epoch.0),
             is_terminating: false,
             reports_unsent: false,
             reports_unstarted: false,

@@ -206,3 +206,26 @@ async fn debug_output_and_errors_omit_the_query() {
     let text = format!("{proof:?} {url:?} {no_scheme:?} {invalid:?}");
     assert!(text.contains("/nacp") && !text.contains("sesame"), "{text}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn refused_registers_cause_at_most_a_hundred_warnings_in_ten_seconds() {
+    use nacp_test_support::logs;
+    logs::capture();
+    let network = nacp::MemoryTransport::new();
+    let server = NApp::builder("server")
+        .transport(network.clone())
+        .listen("here");
+    let _server = server.start().await.unwrap();
+    let stranger = NApp::builder("stranger")
+        .transport(network)
+        .start()
+        .await
+        .unwrap();
+    for logged in [100, 200] {
+        for _ in 0..120 {
+            stranger.connect("other@here").await.unwrap_err();
+        }
+        assert_eq!(logs::count_logged("from=stranger"), logged);
+        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+    }
+}

@@ -4,12 +4,10 @@ use std::time::Instant;
 
 use nacp_proto::{AppId, Decoded, Encoded, Envelope, Message, MessageId, MessageType, Text};
 
+use super::warnings::LOG;
 use super::{Out, read};
 use crate::report::{Interest, MessageReport, Reason, Report, Subject};
 use crate::{DialError, Event, LinkChange, LinkState, PeerId};
-
-/// Users' log filters name this target.
-const LOG: &str = "nacp_link::out";
 
 impl Out {
     pub(crate) const fn set_interest(&mut self, interest: Interest) {
@@ -18,6 +16,11 @@ impl Out {
 
     fn report(&mut self, report: Report) {
         self.tell(Event::Report(report));
+    }
+
+    /// Returns whether to log a warning about a refused or faulty peer.
+    pub(crate) fn may_warn(&mut self) -> bool {
+        self.warnings.admit(self.now)
     }
 
     fn report_peer(&mut self, report: Report) {
@@ -37,7 +40,9 @@ impl Out {
     }
 
     pub(crate) fn peer_error(&mut self, peer: PeerId, reason: &'static str) {
-        tracing::warn!(target: LOG, ?peer, reason, "{}", Report::PEER_ERROR);
+        if self.may_warn() {
+            tracing::warn!(target: LOG, ?peer, reason, "{}", Report::PEER_ERROR);
+        }
         self.report_peer(Report::PeerError { peer, reason });
     }
 
@@ -96,7 +101,9 @@ impl Out {
         reason: DialError,
     ) {
         let shown = from.map(tracing::field::display);
-        tracing::warn!(target: LOG, ?peer, from = shown, reason = reason.as_str(), "{}", Report::REGISTER_ERROR);
+        if self.may_warn() {
+            tracing::warn!(target: LOG, ?peer, from = shown, reason = reason.as_str(), "{}", Report::REGISTER_ERROR);
+        }
         if self.interest.contains(Interest::REGISTERS) {
             let from = from.cloned();
             self.report(Report::RegisterError { peer, from, reason });
@@ -150,7 +157,9 @@ impl Out {
         reason: Reason,
         subject: Subject,
     ) {
-        trace(kind, &subject.envelope, reason);
+        if kind != MessageReport::InboundError || self.may_warn() {
+            trace(kind, &subject.envelope, reason);
+        }
         if self.interest.contains(Interest::message(kind)) {
             let subject = Box::new(subject);
             self.report(Report::Message {
