@@ -297,6 +297,18 @@ test("20.3.5: a refused app is not dialled after `disconnect`", async (t) => {
   assert.equal(wires.length, 2);
 });
 
+test("20.3.6: an introduction with the previous tag does not end the wait", async (t) => {
+  const { app, link, wires, register, greet, admit } = await client(t, { route: "gateway" });
+  app.reauthenticate();
+  const call = watch(link.request("call"));
+  await register(native("1", { isGateway: true }));
+  const wire = Object.assign(wires[1], { name: "server" });
+  request(wire, "NApp.introduce", session("ann"));
+  await greet(session("bob"));
+  assert.deepEqual([work(wire), link.state], [[], "offline"]);
+  assert.deepEqual([work(await admit("bob")), call.state], [["call"], "pending"]);
+});
+
 test("20.3.6: the first tag binds only the requests since the last reauthentication", async (t) => {
   const { app, link, greet } = await client(t, { forever: true, first: null });
   const before = makeAll(link);

@@ -352,7 +352,8 @@ export class Router {
     const introduction = this.#introductionOf(link);
     if (introduction.isOutdated(peer.instance, t)) return;
     const hasCrossed = introduction.isCrossedBy(uplink);
-    const resumes = link.knows(peer) && !introduction.isInDoubt;
+    // An app introduces itself before it has asked its policy again, so only its response names the user after a reauthentication.
+    const resumes = link.knows(peer) && !introduction.isInDoubt && !(link.awaitsUser && peer.user !== undefined);
     if (!resumes) this.#doubt(uplink, link, peer.link);
     introduction.admittedBy.add(uplink);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
