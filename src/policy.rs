@@ -73,7 +73,7 @@ impl NApp {
     /// requests, watches and subscriptions fail with [`UserChanged`](crate::Undelivered::UserChanged). Later ones wait for the new
     /// connection, and fail in the same way if this is called again first. Any other server receives all of them as the new user.
     ///
-    /// Only [`forever`](crate::Connect::forever) keeps dialling after a refusal. A connection that is not redialled is just closed.
+    /// It also redials an app that has refused a reconnect. A connection for which reconnecting is off is just closed.
     #[doc(alias("login", "logout"))]
     pub fn reauthenticate(&self) {
         self.driver().reauthenticate();

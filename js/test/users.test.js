@@ -363,3 +363,24 @@ test("at the capacity, only the tags of unused apps are forgotten", () => {
   for (const app of ["used", "unused", "new"]) logIn(logins, app, "ann");
   assert.deepEqual(["used", "unused"].map((app) => logins.handleTag(app, "bob")), [true, false]);
 });
+
+test("20.3.8: at a dialled app, a gateway neither changes nor confirms the user", async (t) => {
+  for (const [user, reauthenticates, state] of [["ann", false, "online"], ["bob", false, "offline"], ["ann", true, "offline"]]) {
+    await t.test(`${user}, ${reauthenticates}`, async (t) => {
+      const { app, link, wire } = await client(t);
+      let gateway;
+      app.open = async (address) => (address.includes("gateway") ? (gateway = new Wire("gateway", "app")) : new Promise(() => {}));
+      if (reauthenticates) app.reauthenticate();
+      else wire.close();
+      const call = watch(link.request("call"));
+      watch(app.connect("gateway@gateway.test"));
+      await settled();
+      gateway.answer(ofType(gateway, "register")[0], native("1", { isGateway: true }));
+      await settled();
+      gateway.name = "server";
+      gateway.answer(introductions(gateway).at(-1), session(user));
+      await settled();
+      assert.deepEqual([link.state, call.state, work(gateway)], [state, "pending", state === "online" ? ["call"] : []]);
+    });
+  }
+});

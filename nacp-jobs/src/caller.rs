@@ -308,6 +308,10 @@ impl Caller {
             self.note(id, Note::Unavailable);
             self.apply(io, id, Input::Recall);
             return Ok(());
+        } else if is_due && call.has_lost_permitted_worker(io) {
+            self.note(id, Note::Unavailable);
+            self.recall(io, id);
+            return Ok(());
         } else if is_due && !call.has_key() {
             // Without a key a retry waits in the link's backlog, and ends with the link.
             match call.send(io, id) {

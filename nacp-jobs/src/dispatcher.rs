@@ -158,13 +158,14 @@ impl DispatcherInputs for Dispatcher {
             .groups
             .entry(id)
             .or_insert_with(|| Group::new(cx, id, kind, name, submission.among.clone()));
+        let login = submission.login_or_current(&cx.io.node);
         let call = cx.caller.create(
             cx.io,
             submission,
             group.waiting() as u64 + 1,
             placement.is_idempotent,
         );
-        group.submit(cx, call, key, placement);
+        group.submit(cx, call, key, login, placement);
         self.by_call.insert(call, id);
         self.due.insert(id);
         call

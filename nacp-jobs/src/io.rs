@@ -355,11 +355,8 @@ impl Io {
 
     /// A member of a gateway has no user until it is addressed, so its id stands for it.
     fn may_user_offer(&mut self, app: &AppId, name: &str) -> bool {
-        let user = self
-            .node
-            .user_of(app)
-            .cloned()
-            .or_else(|| UserId::of_app(app));
+        let unlinked = || UserId::of_app(app).filter(|_| !self.is_online(app));
+        let user = self.node.user_of(app).cloned().or_else(unlinked);
         let both = self.node.config().permissions().zip(user);
         let ruling = both.and_then(|(rights, user)| rights.allow_offer(user.as_app_id(), name));
         if ruling.is_none() && !std::mem::replace(&mut self.has_warned_of_offers, true) {

@@ -107,6 +107,13 @@ impl Streams {
         self.entries.all.contains_key(&owner)
     }
 
+    /// Cuts a run off from its caller's id, which may already have a new link and another user.
+    pub(crate) fn handle_request_cancelled(&mut self, run: RunId) {
+        if let Some(entry) = self.entries.change(StreamOwner::Run(run)) {
+            entry.handle_link_dropped();
+        }
+    }
+
     pub(crate) fn poll_command(&mut self) -> Option<Command> {
         self.commands.pop_front()
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp_link::{Answer, Login, Request};
+use nacp_link::{Answer, Login, Node, Request};
 use nacp_proto::{AppId, RequestKind};
 
 use crate::failure;
@@ -70,6 +70,10 @@ impl Submission {
         }
         self.has_streams = true;
         Ok(())
+    }
+
+    pub(crate) fn login_or_current(&self, node: &Node) -> Login {
+        self.login.unwrap_or_else(|| node.login())
     }
 
     /// Returns whether it only joins a job, and can start none.

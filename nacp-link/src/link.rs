@@ -50,7 +50,7 @@ use crate::legacy_wire::LegacySession;
 use crate::out::Out;
 use crate::peer::Peer;
 use crate::timers::{Alarm, Timer};
-use crate::{Config, LinkInfo, LinkState, PeerId, Source, UserId};
+use crate::{Config, LinkInfo, LinkState, Login, PeerId, Source, UserId};
 use calls::Calls;
 use context::Context;
 use inbound::Inbound;
@@ -68,6 +68,8 @@ pub(crate) struct Link {
     calls: Calls,
     liveness: Liveness,
     alarm: Alarm,
+    /// Our login when it last came online or, before that, the one of its requests.
+    login: Login,
 }
 
 /// A link's deadlines. Those of one instant fire in this order.
@@ -110,6 +112,7 @@ impl Link {
             calls: Calls::default(),
             liveness: Liveness::default(),
             alarm: Alarm::of(Timer::Link(key)),
+            login: Login::default(),
             cx: Context {
                 key,
                 app,
@@ -277,6 +280,14 @@ impl Link {
 
     pub(crate) fn set_user(&mut self, user: Option<UserId>) {
         self.cx.user = user;
+    }
+
+    pub(crate) const fn login(&self) -> Login {
+        self.login
+    }
+
+    pub(crate) const fn set_login(&mut self, login: Login) {
+        self.login = login;
     }
 
     pub(crate) const fn session(&self) -> &Session {

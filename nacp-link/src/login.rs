@@ -61,8 +61,6 @@ struct Binding {
     gaps: Vec<Range<Login>>,
     /// The first login whose user the app has yet to confirm.
     unconfirmed: Option<Login>,
-    /// Whether the app gets this node's credential. One behind a gateway does not.
-    is_dialled: bool,
 }
 
 impl Logins {
@@ -73,7 +71,7 @@ impl Logins {
     pub(crate) fn reauthenticate(&mut self) {
         self.current.0 += 1;
         self.reauthenticated = self.current;
-        for binding in self.apps.values_mut().filter(|it| it.is_dialled) {
+        for binding in self.apps.values_mut() {
             binding.unconfirmed.get_or_insert(self.current);
         }
     }
@@ -89,29 +87,31 @@ impl Logins {
             })
     }
 
-    #[inline]
-    pub(crate) fn is_unconfirmed(&self, app: &AppId) -> bool {
-        // Spares most nodes a lookup for each request.
-        self.current != Login::default()
-            && self
-                .apps
-                .get(app)
-                .is_some_and(|it| it.unconfirmed.is_some())
+    /// Returns whether the node has reauthenticated since this login.
+    pub(crate) fn is_superseded(&self, login: Login) -> bool {
+        login < self.reauthenticated
     }
 
-    /// Records an app's tag. Returns whether it replaces another.
-    pub(crate) fn handle_tag(&mut self, app: &AppId, tag: UserTag, is_dialled: bool) -> bool {
+    pub(crate) fn is_unconfirmed(&self, app: &AppId) -> bool {
+        self.apps
+            .get(app)
+            .is_some_and(|it| it.unconfirmed.is_some())
+    }
+
+    /// Returns whether this tag would change or confirm the user at an app that has named one.
+    pub(crate) fn would_rebind(&self, app: &AppId, tag: Option<&UserTag>) -> bool {
+        let binding = self.apps.get(app);
+        binding.is_some_and(|it| it.unconfirmed.is_some() || tag.is_some_and(|tag| *tag != it.tag))
+    }
+
+    pub(crate) fn handle_tag(&mut self, app: &AppId, tag: UserTag) {
         let Some(binding) = self.apps.get_mut(app) else {
-            let binding = Binding {
-                is_dialled,
-                ..self.first_binding(tag)
-            };
+            let binding = self.first_binding(tag);
             self.apps.insert(app.clone(), binding);
-            return false;
+            return;
         };
-        binding.is_dialled |= is_dialled;
         if binding.tag == tag {
-            return false;
+            return;
         }
         if binding
             .unconfirmed
@@ -124,7 +124,6 @@ impl Logins {
             (binding.since, binding.unconfirmed) = (self.current, Some(self.current));
         }
         (binding.tag, binding.gaps) = (tag, Vec::new());
-        true
     }
 
     /// Reports that the app is online, as the user of its last tag.
@@ -149,7 +148,6 @@ impl Logins {
             since: self.reauthenticated,
             gaps: Vec::new(),
             unconfirmed: None,
-            is_dialled: false,
         })
     }
 

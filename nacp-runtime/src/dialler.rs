@@ -29,6 +29,8 @@ pub(crate) struct Dialler {
     reconnectors: HashMap<AppId, Reconnector>,
     /// Those of `forever()` whose app has not revealed its name yet.
     unnamed: Vec<Reconnector>,
+    /// Those whose app has refused this one. They wait for a reauthentication.
+    refused: HashMap<AppId, Reconnector>,
     reauthentications: u64,
 }
 
@@ -78,7 +80,14 @@ impl Dialler {
 
     pub(crate) fn reauthenticate(&mut self, now: Instant, node: &mut Node) {
         self.reauthentications += 1;
+        for (app, reconnector) in self.refused.drain() {
+            self.reconnectors.entry(app).or_insert(reconnector);
+        }
         node.reauthenticate(now);
+    }
+
+    pub(crate) fn handle_refused(&mut self, app: &AppId) {
+        self.refused.extend(self.reconnectors.remove_entry(app));
     }
 
     /// Returns a number that must not change between fetching a credential and starting its attempt.
@@ -153,10 +162,12 @@ impl Dialler {
     }
 
     pub(crate) fn stop(&mut self, app: &AppId) -> Option<Reconnector> {
+        self.refused.remove(app);
         self.reconnectors.remove(app)
     }
 
     pub(crate) fn stop_all(&mut self) -> impl Iterator<Item = Reconnector> + use<> {
+        self.refused.clear();
         let named = std::mem::take(&mut self.reconnectors).into_values();
         named.chain(std::mem::take(&mut self.unnamed))
     }

@@ -226,6 +226,6 @@ async fn refused_registers_cause_at_most_a_hundred_warnings_in_ten_seconds() {
             stranger.connect("other@here").await.unwrap_err();
         }
         assert_eq!(logs::count_logged("from=stranger"), logged);
-        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+        sleep(Duration::from_secs(10)).await;
     }
 }

@@ -57,6 +57,16 @@ export class Logins {
   }
 
   /**
+   * Returns whether this tag would change or confirm the user at an app that has named one.
+   * @param {string} app
+   * @param {unknown} tag
+   */
+  wouldRebind(app, tag) {
+    const binding = this.#apps.get(app);
+    return binding !== undefined && (binding.unconfirmed !== undefined || (tag ?? binding.tag) !== binding.tag);
+  }
+
+  /**
    * Records an app's tag. Returns whether it replaces another.
    * @param {string} app
    * @param {string} tag
@@ -65,7 +75,7 @@ export class Logins {
     const binding = this.#apps.get(app) ?? this.#add(app, tag);
     if (binding.tag === tag) return false;
     // After an unannounced change, every request so far was the previous user's.
-    const since = binding.unconfirmed === undefined ? ++this.#current : Math.max(binding.since, this.#reauthenticated);
+    const since = (binding.unconfirmed ?? Infinity) <= this.#reauthenticated ? this.#reauthenticated : ++this.#current;
     this.#apps.set(app, { tag, since, gaps: [], unconfirmed: since });
     return true;
   }

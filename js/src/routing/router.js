@@ -349,6 +349,7 @@ export class Router {
     const link = this.#uplinks.get(uplink.gateway) === uplink ? this.#open(from) : undefined;
     if (!link || link.isLeaving) return;
     if (link.isDirect) return link.probe();
+    if (this.#needsRegister(link, peer.user)) return;
     const introduction = this.#introductionOf(link);
     if (introduction.isOutdated(peer.instance, t)) return;
     const hasCrossed = introduction.isCrossedBy(uplink);
@@ -369,6 +370,15 @@ export class Router {
     else this.#introduce(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();
+  }
+
+  /**
+   * A gateway carries no credential, so it cannot change who this app is at one that it dials.
+   * @param {Link} link
+   * @param {unknown} tag
+   */
+  #needsRegister(link, tag) {
+    return this.#napp.redials(link) && this.#napp.logins.wouldRebind(link.app, tag);
   }
 
   /**
@@ -397,6 +407,7 @@ export class Router {
     if (meta.isOk !== true) return this.#handleRefusal(uplink, link, typeof meta.whyNotOk === "string" ? meta.whyNotOk : "refused");
     const { peer, refusal = "malformed" } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
     if (!peer) return this.#handleRefusal(uplink, link, refusal);
+    if (this.#needsRegister(link, peer.user)) return;
     if (claimed !== undefined && claimed !== peer.link) {
       this.#introductionOf(link).forget();
       return this.#introduce(link, uplink);

@@ -119,7 +119,7 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn new(io: &Io, mut submission: Submission, routing: Routing) -> Self {
-        submission.login.get_or_insert(io.node.login());
+        submission.login = Some(submission.login_or_current(&io.node));
         let request = &submission.request;
         Self {
             state: State::Unassigned,
@@ -160,6 +160,15 @@ impl Call {
         self.stage == Stage::Open(Routing::Any)
     }
 
+    /// Returns whether the id of the worker that the dispatcher has chosen has passed to a user that must not get the job.
+    pub(super) fn has_lost_permitted_worker(&self, io: &mut Io) -> bool {
+        let Request { to, target, .. } = &self.submission.request;
+        self.is_dispatched()
+            && io.node.isolates_users()
+            && io.is_online(to)
+            && !io.may_offer(to, target, false)
+    }
+
     /// Returns whether the link must not replay the request to another instance of the worker.
     pub(super) fn is_at_most_once(&self) -> bool {
         self.is_dispatched() && self.repeat == Repeat::Unsafe
@@ -194,9 +203,6 @@ impl Call {
 
     /// Hands the next request to the node.
     pub(super) fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
-        if let Some(login) = self.submission.login {
-            io.node.check_login(login, self.worker())?;
-        }
         let mut request = Request {
             limit: self
                 .deadlines
@@ -233,7 +239,10 @@ impl Call {
             request.payload =
                 wire::encode(&std::mem::replace(&mut request.target, wire::JOIN.into()));
         }
-        let sent = io.send_routed(Purpose::Call(id), |io, token| io.request(&request, token))?;
+        let login = self.submission.login_or_current(&io.node);
+        let sent = io.send_routed(Purpose::Call(id), |io, token| {
+            io.request(login, &request, token)
+        })?;
         if self.is_at_most_once() || self.submission.has_streams {
             io.node.set_at_most_once(&request.to, &sent.0);
         }

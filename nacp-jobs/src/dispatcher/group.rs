@@ -12,6 +12,7 @@ mod task;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use nacp_link::Login;
 use nacp_proto::{AppId, RequestKind, Text};
 
 use super::hash;
@@ -131,6 +132,7 @@ impl Group {
         cx: &mut Context<'_>,
         id: CallId,
         key: Option<Text>,
+        login: Login,
         placement: Placement,
     ) {
         let hash = key.as_deref().map_or(0, hash::of);
@@ -138,6 +140,7 @@ impl Group {
             id,
             Box::new(Task {
                 key,
+                login,
                 hash,
                 placement,
                 ..Task::default()

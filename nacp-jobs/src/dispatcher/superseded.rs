@@ -30,18 +30,27 @@ struct Run {
 }
 
 impl Superseded {
-    pub(super) fn insert(&mut self, io: &mut Io, worker: &AppId, key: JobKey, is_reachable: bool) {
+    pub(super) fn insert(
+        &mut self,
+        io: &mut Io,
+        worker: &AppId,
+        key: JobKey,
+        login: Login,
+        is_reachable: bool,
+    ) {
         self.remove(io, worker, &key);
         let (age, request) = (
             io.next_id(),
-            is_reachable.then(|| send(io, worker, &key)).flatten(),
+            is_reachable
+                .then(|| send(io, worker, &key, login))
+                .flatten(),
         );
         self.by_age.insert(age, (worker.clone(), key.clone()));
         self.runs.entry(worker.clone()).or_default().insert(
             key,
             Run {
                 age,
-                login: io.node.login(),
+                login,
                 request,
             },
         );
@@ -76,8 +85,8 @@ impl Superseded {
             return;
         };
         for (key, Run { login, request, .. }) in runs.iter_mut() {
-            if request.is_none() && io.node.check_login(*login, worker).is_ok() {
-                *request = send(io, worker, key);
+            if request.is_none() {
+                *request = send(io, worker, key, *login);
             }
         }
     }
@@ -101,7 +110,8 @@ impl Superseded {
     }
 }
 
-fn send(io: &mut Io, worker: &AppId, key: &JobKey) -> Option<Outstanding> {
+fn send(io: &mut Io, worker: &AppId, key: &JobKey, login: Login) -> Option<Outstanding> {
+    io.node.check_login(login, worker).ok()?;
     let payload = wire::encode(&Supersede {
         name: key.name.clone(),
         key: key.key.clone(),

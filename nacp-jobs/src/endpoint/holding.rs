@@ -135,13 +135,15 @@ impl Endpoint {
         request: &Request,
         token: Token,
     ) -> Result<Option<MessageId>, Refused> {
-        self.io.node.check_login(login, &request.to)?;
         if self.holder.is_some()
             && let Some(held) = self.request_under_hold(now, since, login, request, token)
         {
             return held.map(|()| None);
         }
-        self.io.node.request(now, request, token).map(Some)
+        self.io
+            .node
+            .request_as(now, login, request, token)
+            .map(Some)
     }
 
     /// As [`Node::abandon_call`](nacp_link::Node::abandon_call), with what [`request`](Self::request) has returned.
@@ -183,11 +185,10 @@ impl Endpoint {
         pattern: &Text,
         token: Token,
     ) -> Result<StreamId, Refused> {
-        self.io.node.check_login(login, to)?;
         self.touch(now);
         match following(&mut self.holder, &self.io, to) {
             Some(holder) => holder.subscribe(&mut self.io, to, pattern, token, since, login),
-            None => self.io.node.subscribe(now, to, pattern, token),
+            None => self.io.node.subscribe_as(now, login, to, pattern, token),
         }
     }
 

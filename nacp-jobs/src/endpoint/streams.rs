@@ -282,8 +282,15 @@ impl Endpoint {
                     .handle_settled(&mut self.io, &app, *token, settlement);
                 self.io.take(*token);
             }
-            Event::Room(_) | Event::Link(_) if LazyLock::get(&self.streams).is_none() => {
+            Event::Room(_) | Event::Link(_) | Event::Cancelled { .. }
+                if LazyLock::get(&self.streams).is_none() =>
+            {
                 return false;
+            }
+            Event::Cancelled { running, .. } => {
+                if let Some(run) = self.worker.unkeyed_run(running) {
+                    self.streams.handle_request_cancelled(run);
+                }
             }
             Event::Room(app) => self.streams.handle_room_event(&mut self.io, app),
             Event::Link(change) => self.streams.handle_link(&mut self.io, change),

@@ -132,16 +132,18 @@ impl Entry {
     ) -> Result<(), Refused> {
         match &mut self.kind {
             Kind::Call { request, id, login } => {
-                io.node.check_login(*login, &self.to)?;
                 if let Limit::Timeout(at) = self.terms.limit {
                     request.limit = Some(at.saturating_duration_since(io.now));
                 }
-                *id = Some(io.node.request(io.now, request, token)?);
+                *id = Some(io.node.request_as(io.now, *login, request, token)?);
             }
             Kind::Job { call, .. } => caller.map_or(Ok(()), |it| it.send_held(io, *call))?,
             Kind::Subscription(it) => {
-                io.node.check_login(it.login, &self.to)?;
-                it.linked = Some(io.node.subscribe(io.now, &self.to, &it.pattern, token)?);
+                it.linked =
+                    Some(
+                        io.node
+                            .subscribe_as(io.now, it.login, &self.to, &it.pattern, token)?,
+                    );
             }
         }
         Ok(())

@@ -16,7 +16,9 @@ impl Holder {
         login: Login,
     ) -> Result<bool, Refused> {
         let (to, terms) = (&request.to, Terms::of(io, request, since));
-        let id = self.send(io, to, terms, |io| io.node.request(io.now, request, token))?;
+        let id = self.send(io, to, terms, |io| {
+            io.node.request_as(io.now, login, request, token)
+        })?;
         let (is_held, request) = (id.is_none(), request.clone());
         let entry = Entry::new(io, to, Kind::Call { request, id, login }, terms);
         self.insert(io, token, entry, is_held);
@@ -65,7 +67,7 @@ impl Holder {
             limit: Limit::Grace,
         };
         let linked = self.send(io, to, terms, |io| {
-            io.node.subscribe(io.now, to, pattern, token)
+            io.node.subscribe_as(io.now, login, to, pattern, token)
         })?;
         let subscription = Subscription {
             pattern: pattern.clone(),

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nacp_link::{
-    Answer, Answered, Event, Refused, Request, Requested, RunningId, Settlement, Tell, Token,
-    Undelivered,
+    Answer, Answered, Event, Login, Refused, Request, Requested, RunningId, Settlement, Tell,
+    Token, Undelivered,
 };
 use nacp_proto::{AppId, MessageId, Payload, RequestKind, Signal, Text};
 
@@ -96,6 +96,7 @@ impl Io {
     /// As [`Node::request`](nacp_link::Node::request).
     pub(crate) fn request(
         &mut self,
+        login: Login,
         request: &Request,
         token: Token,
     ) -> Result<MessageId, Refused> {
@@ -113,7 +114,7 @@ impl Io {
             loopback.events.push_back(Event::Request(requested));
             return Ok(id);
         }
-        self.node.request(self.now, request, token)
+        self.node.request_as(self.now, login, request, token)
     }
 
     /// As [`Node::signal`](nacp_link::Node::signal).

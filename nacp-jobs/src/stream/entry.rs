@@ -248,7 +248,7 @@ impl Entry {
     }
 
     /// The other side's pair has gone with the link.
-    fn handle_link_dropped(&mut self) {
+    pub(super) fn handle_link_dropped(&mut self) {
         self.pair.disconnect();
         // An aborted run is not interrupted again, and would wait for its ACKs for ever.
         if self.check_aborted().is_err() {

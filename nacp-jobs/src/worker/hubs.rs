@@ -50,13 +50,13 @@ impl Hubs {
     }
 
     /// Describes a hub's attempts to it.
-    pub(super) fn describe(&self, hub: &AppId, jobs: &JobTable) -> Vec<Held> {
+    pub(super) fn describe(&self, io: &Io, hub: &AppId, jobs: &JobTable) -> Vec<Held> {
         let held = self
             .attempts
             .range((hub.clone(), Text::default())..)
             .take_while(|((owner, _), _)| owner == hub);
         let held = held.filter_map(|((_, key), id)| {
-            let job = jobs.get(*id)?;
+            let job = jobs.get(*id).filter(|job| job.is_attempt_of(io, hub))?;
             Some(Held {
                 name: job.name.clone(),
                 key: key.clone(),

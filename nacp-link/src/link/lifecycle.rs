@@ -62,14 +62,19 @@ impl Link {
             out.tick();
         }
         self.give_back(reason, out);
-        self.calls
-            .fail_all(&self.cx, self.outbound.drain(), reason, out);
-        self.calls.reject_all(&self.cx, reason, out);
+        self.fail_requests(reason, out);
         self.inbound.cancel(&self.cx, None, reason, out);
         // Wakes the senders that wait for capacity, or for the app's return.
         out.tell(Event::Room(self.cx.app.clone()));
         self.transition(Trigger::Drop, cause, None, out);
         self.calls.complete_disconnects(out);
+    }
+
+    /// Empties the outbox, and ends our calls and subscriptions.
+    pub(crate) fn fail_requests(&mut self, reason: Undelivered, out: &mut Out) {
+        self.calls
+            .fail_all(&self.cx, self.outbound.drain(), reason, out);
+        self.calls.reject_all(&self.cx, reason, out);
     }
 
     /// Unregisters after the queued messages, if the link is online. The token settles when the link is dropped.

@@ -85,7 +85,7 @@ impl Node {
         if link.is_compact(&self.out) && !link.session().is_gateway() {
             known.use_compact_acks();
         }
-        self.logins.confirm(&app);
+        self.confirm_login(key);
         self.finish_dial(&app, peer);
         self.choose_gateway(key);
         self.member_changed(&app, true);

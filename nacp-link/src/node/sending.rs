@@ -5,7 +5,9 @@ use nacp_proto::{Body, Payload, Signal, Text};
 use super::*;
 use crate::link::{SegmentLimits, signal_body, subscribe_body};
 use crate::report::Reason;
-use crate::{Answer, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Undelivered};
+use crate::{
+    Answer, Login, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Undelivered,
+};
 
 impl Node {
     /// The link to an app that something is sent to.
@@ -24,6 +26,20 @@ impl Node {
             let message = self.out.message(id, to, body());
             self.out.route_error(&message, reason);
         })
+    }
+
+    /// As [`route`](Self::route), for what is bound to a user (specification, 20.3).
+    #[inline]
+    fn route_as(
+        &mut self,
+        login: Login,
+        to: &AppId,
+        body: impl FnOnce() -> Body,
+    ) -> Result<LinkKey, Refused> {
+        self.check_login(login, to)?;
+        let link = self.route(to, body)?;
+        self.bind_login(link, login)?;
+        Ok(link)
     }
 
     /// Lets a link send something, and lets it go out.
@@ -72,9 +88,23 @@ impl Node {
         request: &Request,
         token: Token,
     ) -> Result<MessageId, Refused> {
+        self.request_as(now, self.login(), request, token)
+    }
+
+    /// As [`request`](Self::request), for one that the application has made during this [login](Self::login).
+    ///
+    /// # Errors
+    /// Also [`Undelivered::UserChanged`].
+    #[inline]
+    pub fn request_as(
+        &mut self,
+        now: Instant,
+        login: Login,
+        request: &Request,
+        token: Token,
+    ) -> Result<MessageId, Refused> {
         self.out.set_now(now);
-        self.check_user_confirmed(&request.to)?;
-        let link = self.route(&request.to, || request.to_body())?;
+        let link = self.route_as(login, &request.to, || request.to_body())?;
         self.send(link, |link, out| link.request(request, token, out))
     }
 
@@ -186,9 +216,23 @@ impl Node {
         pattern: &Text,
         token: Token,
     ) -> Result<StreamId, Refused> {
+        self.subscribe_as(now, self.login(), to, pattern, token)
+    }
+
+    /// As [`subscribe`](Self::subscribe), for a subscription that the application has made during this [login](Self::login).
+    ///
+    /// # Errors
+    /// As [`request_as`](Self::request_as).
+    pub fn subscribe_as(
+        &mut self,
+        now: Instant,
+        login: Login,
+        to: &AppId,
+        pattern: &Text,
+        token: Token,
+    ) -> Result<StreamId, Refused> {
         self.out.set_now(now);
-        self.check_user_confirmed(to)?;
-        let link = self.route(to, || subscribe_body(pattern))?;
+        let link = self.route_as(login, to, || subscribe_body(pattern))?;
         let subscribe = |link: &mut Link, out: &mut Out| link.subscribe(pattern, token, out);
         let number = self.send(link, subscribe)?;
         Ok(StreamId { link, number })

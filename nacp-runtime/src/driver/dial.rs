@@ -31,6 +31,7 @@ use crate::wakes::Wakes;
 const MAX_LOGGED: usize = 16;
 
 pub(super) const TERMINATED: ConnectError = ConnectError::Register(DialError::Terminated);
+const REAUTHENTICATING: ConnectError = ConnectError::Register(DialError::Reauthenticating);
 
 impl Driver {
     /// Returns the default options for [`connect`](Self::connect).
@@ -205,6 +206,7 @@ fn keep_online(
         target,
         dial,
         backoff: Backoff::new(attempt.reconnect),
+        reauthentications: state.dialler.reauthentications(),
     });
     let link_changed = Arc::new(Notify::new());
     let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
@@ -233,6 +235,8 @@ struct Redial {
     target: Target,
     dial: Dial,
     backoff: Backoff,
+    /// The driver's count before the last attempt.
+    reauthentications: u64,
 }
 
 impl Redial {
@@ -244,9 +248,13 @@ impl Redial {
                 link_changed.notified().await;
             }
             self.backoff.lasted(now().saturating_duration_since(since));
-            Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;
+            // A login stays at the address that has the session.
+            if self.reauthentications == driver.reauthentications() {
+                Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;
+                spread(&mut self.target, random());
+            }
             network_changed = driver.network.notified();
-            spread(&mut self.target, random());
+            self.reauthentications = driver.reauthentications();
             let began = now();
             // A link that has worked outlasts a refusal, which may be an outage of the proxy's directory.
             let rests = &mut Rests::default();
@@ -263,18 +271,26 @@ impl Redial {
             tracing::debug!(app = %self.app, %error, "cannot reconnect");
             if !self.backoff.may_heal(&error) {
                 tracing::warn!(app = %self.app, %error, "giving up reconnecting");
-                driver.drive(|state, now| {
-                    state.endpoint.handle_refused(now, &self.app);
-                    // Another thread may just have replaced this task.
-                    let present = state.dialler.reconnector(&self.app);
-                    if present.is_some_and(|it| Arc::ptr_eq(&it.link_changed, &link_changed)) {
-                        state.stop_dialling(now, &self.app);
-                        state.pending.watched.end(&self.app);
-                    }
-                });
-                return driver.wake_senders();
+                self.give_up(&driver, &link_changed);
+                Box::pin(driver.reauthenticated_since(self.reauthentications)).await;
             }
         }
+    }
+
+    fn give_up(&self, driver: &Arc<Driver>, link_changed: &Arc<Notify>) {
+        driver.drive(|state, now| {
+            if state.dialler.reauthentications() != self.reauthentications {
+                return;
+            }
+            state.endpoint.handle_refused(now, &self.app);
+            // Another thread may just have replaced this task.
+            let present = state.dialler.reconnector(&self.app);
+            if present.is_some_and(|it| Arc::ptr_eq(&it.link_changed, link_changed)) {
+                state.dialler.handle_refused(&self.app);
+                state.pending.watched.end(&self.app);
+            }
+        });
+        driver.wake_senders();
     }
 }
 
@@ -346,8 +362,12 @@ async fn try_credentials(
     dial: &Dial,
     turn: Turn,
 ) -> Result<AppId, ConnectError> {
-    let reauthentications = driver.lock().dialler.reauthentications();
-    let attempt = Arc::new(prepare(driver, target, dial).await?);
+    let reauthentications = driver.reauthentications();
+    let attempt = tokio::select! {
+        biased;
+        () = driver.reauthenticated_since(reauthentications) => return Err(REAUTHENTICATING),
+        prepared = prepare(driver, target, dial) => Arc::new(prepared?),
+    };
     loop {
         let (mut outcome, dial) = driver.drive(|state, now| {
             if attempt
@@ -358,7 +378,7 @@ async fn try_credentials(
                 return Err(TERMINATED);
             }
             if state.dialler.reauthentications() != reauthentications {
-                return Err(ConnectError::Register(DialError::Reauthenticating));
+                return Err(REAUTHENTICATING);
             }
             let (outcome, node) = (state.pending.tokens.insert(), state.endpoint.node_mut());
             let dial = state.dialler.connect(now, node, &attempt, outcome.token);

@@ -112,6 +112,8 @@ struct Task {
     dial: Dial,
     backoff: Backoff,
     rests: Rests,
+    /// The driver's count before the last round of attempts.
+    reauthentications: u64,
     /// Outlives the endpoint's reference, because dropping an error can run user code, which must not run under the lock.
     reported: Option<Arc<ConnectError>>,
 }
@@ -135,6 +137,7 @@ impl Task {
             backoff: Backoff::new(std::mem::replace(&mut dial.reconnect, Reconnect::OFF)),
             dial,
             rests: Rests::default(),
+            reauthentications: 0,
             reported: None,
         })
     }
@@ -143,16 +146,16 @@ impl Task {
     async fn run(mut self: Box<Self>) {
         let driver = Arc::clone(&self.driver);
         let connecting = Connecting::new(&driver);
-        let mut network_changed = driver.network.notified();
         Box::pin(self.connect()).await;
         drop(connecting);
         loop {
             let since = now();
             self.wait_until(|it| !it.is_online()).await;
             self.backoff.lasted(now().saturating_duration_since(since));
-            let is_online = Box::pin(self.pause(network_changed)).await;
-            network_changed = driver.network.notified();
-            if !is_online {
+            // A login stays at the address that has the session.
+            if self.reauthentications != driver.reauthentications()
+                || !Box::pin(self.pause(driver.network.notified())).await
+            {
                 Box::pin(self.connect()).await;
             }
         }
@@ -194,6 +197,7 @@ impl Task {
     /// Tries each address that is not resting. Returns whether the app is online.
     async fn try_addresses(&mut self, warnings: &mut Warnings) -> bool {
         self.renew();
+        self.reauthentications = self.driver.reauthentications();
         let (mut round, mut is_refused_by_app) = (Round::default(), false);
         while let Some(turn) = round.next(now(), &mut self.target, &self.rests) {
             let mut target = self.target.clone();

@@ -14,6 +14,21 @@ impl Driver {
         self.network.notify_waiters();
     }
 
+    pub(super) fn reauthentications(&self) -> u64 {
+        self.lock().dialler.reauthentications()
+    }
+
+    /// Waits until [`reauthentications`](Self::reauthentications) differs from `count`.
+    pub(super) async fn reauthenticated_since(&self, count: u64) {
+        loop {
+            let changed = self.network.notified();
+            if self.reauthentications() != count {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// Returns the login of a request that is made now.
     #[inline]
     pub(super) fn login(&self) -> Login {

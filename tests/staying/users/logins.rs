@@ -172,7 +172,9 @@ async fn a_credential_that_was_read_before_a_login_is_not_used() {
     let slow = move || {
         let user = *cookie.borrow();
         async move {
-            sleep(Duration::from_secs(2)).await;
+            if user == "ann" {
+                sleep(Duration::from_secs(5)).await;
+            }
             io::Result::Ok(user)
         }
     };
@@ -183,7 +185,9 @@ async fn a_credential_that_was_read_before_a_login_is_not_used() {
         .unwrap();
     settle().await;
     page.log_in("bob");
+    let start = Instant::now();
     assert_eq!(page.whoami("key").await.unwrap(), "user:bob");
+    assert!(start.elapsed() < Duration::from_millis(10));
 }
 
 #[tokio::test(start_paused = true)]
@@ -231,4 +235,119 @@ async fn a_server_without_isolation_fails_no_request() {
     page.log_in("bob");
     page.log_in("cat");
     assert_eq!(finish(job).await.unwrap(), "none done");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backlog_from_before_a_login_is_not_replayed_to_a_server_that_has_begun_to_isolate() {
+    let site = Site::default();
+    let old = site.shared_server("server").start().await.unwrap();
+    let page = site.page("tab", "ann").await;
+    old.terminate_now();
+    settle().await;
+    let early = post(&page, "early");
+    settle().await;
+    page.log_in("bob");
+    let own = post(&page, "own");
+    let _new = site.server().start().await.unwrap();
+    assert_eq!(
+        [early.await.unwrap(), own.await.unwrap()],
+        [Err(CHANGED), Ok(())]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_login_stays_at_the_same_address() {
+    for is_forever in [true, false] {
+        let site = Site::default();
+        let _first = site.server().start().await.unwrap();
+        let _second = site.app("server").listen("second").start().await.unwrap();
+        let page = site.unconnected("tab", "ann").await;
+        let connect = page.app.connect("server@server,second");
+        match is_forever {
+            true => connect.forever().unwrap(),
+            false => drop(connect.await.unwrap()),
+        }
+        let job = page.app.run("server", "export", &()).await.unwrap();
+        settle().await;
+        page.log_in("ann");
+        assert_eq!(finish(job).await.unwrap(), "user:ann done");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn behind_a_gateway_a_new_user_at_each_admission_causes_no_loop() {
+    let (site, admissions) = (Site::default(), Arc::new(AtomicU32::new(0)));
+    let _gateway = site
+        .app("gateway")
+        .gateway()
+        .listen("gateway")
+        .start()
+        .await
+        .unwrap();
+    let counter = Arc::clone(&admissions);
+    let policy =
+        move |_| ready(Admission::admit().principal(counter.fetch_add(1, SeqCst).to_string()));
+    let server = site.server().policy_with(policy).start().await.unwrap();
+    let page = site.unconnected("tab", "-").await;
+    for app in [&server, &page.app] {
+        app.connect("gateway@gateway").await.unwrap();
+    }
+    assert_eq!(page.whoami("key").await.unwrap(), "user:0");
+    page.app.reauthenticate();
+    let user = page.whoami("key").await.unwrap();
+    assert!(admissions.load(SeqCst) < 10, "{admissions:?}");
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(user, format!("user:{}", admissions.load(SeqCst) - 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_login_redials_an_app_that_has_refused_the_logout() {
+    let site = Site::default();
+    let _server = site.server().start().await.unwrap();
+    let page = site.unconnected("tab", "ann").await;
+    page.app.connect("server@server").await.unwrap();
+    page.log_in("nobody");
+    sleep(Duration::from_secs(30)).await;
+    page.log_in("bob");
+    assert_eq!(post(&page, "own").await.unwrap(), Ok(()));
+    assert_eq!(site.posts(), ["user:bob own"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_does_not_change_the_user_at_a_server_that_is_dialled() {
+    let site = Site::default();
+    let _gateway = site
+        .app("gateway")
+        .gateway()
+        .listen("gateway")
+        .start()
+        .await
+        .unwrap();
+    let server = site.server().start().await.unwrap();
+    // At the gateway, this id stands for ann.
+    let page = site.page("ann/1", "ann").await;
+    for app in [&server, &page.app] {
+        app.connect("gateway@gateway").await.unwrap();
+    }
+    page.log_in("nobody");
+    let anonymous = post(&page, "anonymous");
+    sleep(Duration::from_secs(30)).await;
+    page.log_in("bob");
+    assert_eq!(
+        [
+            anonymous.await.unwrap(),
+            post(&page, "first").await.unwrap()
+        ],
+        [Err(CHANGED), Ok(())]
+    );
+
+    page.cookie.send_replace("nobody");
+    site.network.isolate("ann/1");
+    site.network.heal("ann/1");
+    sleep(Duration::from_secs(30)).await;
+    let second = post(&page, "second");
+    settle().await;
+    page.log_in("bob");
+    assert_eq!(second.await.unwrap(), Ok(()));
+    assert_eq!(site.posts(), ["user:bob first", "user:bob second"]);
 }

@@ -22,6 +22,7 @@ enum Sent {
     Call(Value),
     /// With the victim's key.
     Job(Value),
+    Stream,
 }
 
 /// Returns each built-in with a request that names the victim, and the start of its outcome.
@@ -51,11 +52,7 @@ fn rows(Victim { id, name, key }: &Victim) -> Vec<(&'static str, Sent, &'static 
         ),
         ("supersede", Call(selection.clone()), "{}"),
         ("abandon", Call(json!([id])), "{}"),
-        (
-            "stream",
-            Job(json!([{"name": "echo", "id": 1, "credit": 1000}, null])),
-            "refused",
-        ),
+        ("stream", Sent::Stream, "7"),
         ("part", Call(json!(id)), "failed: has-no-consumer"),
         ("state", Call(json!(id)), "failed: has-no-consumer"),
         (
@@ -97,6 +94,18 @@ async fn outcome(bob: &NApp, name: &str, sent: Sent, key: &str) -> String {
     let name = format!("NApp.{name}");
     let result: Result<Value, _> = match sent {
         Sent::Call(argument) => bob.request("server", &name, &argument).await,
+        Sent::Stream => {
+            let (mut input, mut output, mut job) = bob
+                .run("server", "echo", &())
+                .open::<u32, Value>()
+                .await
+                .unwrap();
+            input.send(7).await.unwrap();
+            let echoed = output.recv().await.unwrap().unwrap();
+            job.abort().await.unwrap();
+            job.response::<()>().await.unwrap_err();
+            Ok(echoed)
+        }
         Sent::Job(argument) => {
             bob.run("server", &name, &argument)
                 .key(key)
@@ -145,18 +154,30 @@ async fn interfere(bob: &NApp, victim: &Victim) {
 }
 
 /// Cancels every stream id that the first user can have (specification, 17.2).
-async fn cancel_streams(bob: &NApp) {
-    let _own = bob
-        .run("server", "echo", &())
-        .open::<u32, u32>()
-        .await
-        .unwrap();
+async fn cancel_streams(app: &NApp, first: u64) {
     let segment = MessageId::sequenced((1 << MessageId::SEQUENCE_BITS) - 1, 1);
-    for stream in 0..64_u64 {
+    for stream in (first..first + 256).map(|id| id % (1 << 53)) {
         let header = bytes::Bytes::from([&[16][..], &stream.to_be_bytes(), &[0; 16]].concat());
         let cancel = Signal::Normal(nacp::Payload::new(&header).unwrap());
-        bob.signal("server", segment.clone(), cancel).await.unwrap();
+        app.signal("server", segment.clone(), cancel).await.unwrap();
     }
+}
+
+/// An app's stream ids count from its instance, which it reveals to any app that dials it.
+async fn first_stream_id(site: &Site, app: &NApp) -> u64 {
+    let (instance, seen) = watch::channel(None);
+    let prober = site.app("prober").start().await.unwrap();
+    let target = format!("{0}@{0}", app.app_id());
+    let connect = prober.connect(target).on_stage(move |stage| {
+        if let nacp::ConnectStage::Answered {
+            answer: Ok(info), ..
+        } = stage
+        {
+            instance.send_replace(info.native.map(|it| it.instance));
+        }
+    });
+    connect.await.unwrap();
+    u128::from_be_bytes(seen.borrow().unwrap().0) as u64 % (1 << 53)
 }
 
 async fn check_matrix(peer: &str) {
@@ -183,31 +204,35 @@ async fn check_matrix(peer: &str) {
         .await
         .unwrap();
     server.connect("gateway@gateway").await.unwrap();
-    let [ann, bob] = [
-        site.unconnected("ann/1", "ann").await,
-        site.unconnected("bob/1", "bob").await,
-    ];
-    for page in [&ann, &bob] {
-        page.app.connect(format!("{peer}@{peer}")).await.unwrap();
+    let ann = site
+        .app("ann/1")
+        .auth("ann")
+        .listen("ann/1")
+        .start()
+        .await
+        .unwrap();
+    let bob = site.app("bob/1").auth("bob").start().await.unwrap();
+    for app in [&ann, &bob] {
+        app.connect(format!("{peer}@{peer}")).await.unwrap();
     }
 
-    let run = |name| ann.app.run("server", name, &());
-    let call = tokio::spawn(ann.app.request::<bool>("server", "wait", &()).into_future());
+    let first_stream = first_stream_id(&site, &ann).await;
+    let run = |name| ann.run("server", name, &());
+    let call = tokio::spawn(ann.request::<bool>("server", "wait", &()).into_future());
     let jobs = [
         run("export").await,
         run("single").key("running").await,
         run("single").key("queued").await,
     ];
     let (mut input, mut output, _stream) = run("echo").open::<u32, u32>().await.unwrap();
-    let mut watch: Watch<u32> = Client::new(&ann.app, "server").watch("level", &());
+    let mut watch: Watch<u32> = Client::new(&ann, "server").watch("level", &());
     assert_eq!(watch.recv().await, Ok(0));
     let mut finished = run("whoami").key("finished").await.unwrap();
     assert_eq!(finished.response::<String>().await.unwrap(), "user:ann");
 
     let unfinished = async || {
         Vec::from_iter(
-            ann.app
-                .jobs("server")
+            ann.jobs("server")
                 .await
                 .unwrap()
                 .into_iter()
@@ -227,9 +252,9 @@ async fn check_matrix(peer: &str) {
         .chain(others)
     {
         let key = key.unwrap_or_else(|| "none".into());
-        interfere(&bob.app, &Victim { id, name, key }).await;
+        interfere(&bob, &Victim { id, name, key }).await;
     }
-    cancel_streams(&bob.app).await;
+    cancel_streams(&bob, first_stream).await;
     settle().await;
 
     assert_eq!(unfinished().await, before);
@@ -240,8 +265,11 @@ async fn check_matrix(peer: &str) {
     for job in jobs {
         assert_eq!(finish(job.unwrap()).await.unwrap(), "user:ann done");
     }
-    let mut again = ann.app.join("server", "whoami", "finished").await.unwrap();
+    let mut again = ann.join("server", "whoami", "finished").await.unwrap();
     assert_eq!(again.response::<String>().await.unwrap(), "user:ann");
+    // The same segments do end the streams if they come from their own link.
+    cancel_streams(&ann, first_stream).await;
+    assert!(output.recv().await.is_err());
 }
 
 #[tokio::test(start_paused = true)]

@@ -165,3 +165,60 @@ async fn revising_the_policy_keeps_a_links_user() {
     assert_eq!(server.revise_policy().await, []);
     assert_eq!(finish(job).await.unwrap(), "device done");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_output_of_an_aborted_stream_does_not_go_to_the_next_user_of_its_id() {
+    let site = Site::default();
+    let server = site.server().start().await.unwrap();
+    let ann = site.page("tab", "ann").await;
+    let (mut input, mut output, job) = ann
+        .app
+        .run("server", "echo", &())
+        .open::<u32, u32>()
+        .await
+        .unwrap();
+    input.send(1).await.unwrap();
+    assert_eq!(output.recv().await.unwrap(), Some(1));
+    site.network.mute("server");
+    input.send(2).await.unwrap();
+    settle().await;
+    // Its ACK is lost too.
+    tokio::time::timeout(Duration::from_millis(100), job.abort())
+        .await
+        .unwrap_err();
+    ann.app.terminate_now();
+
+    let _bob = site.page("tab", "bob").await;
+    settle().await;
+    assert_eq!(server.link(&id("tab")).unwrap().messages_out, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_that_has_taken_an_id_loses_it_when_the_server_dials_that_app() {
+    for target in ["gateway@gateway", "gateway"] {
+        let site = Site::default();
+        let server = site.server().start().await.unwrap();
+        let bob = site
+            .app("gateway")
+            .gateway()
+            .auth("bob")
+            .start()
+            .await
+            .unwrap();
+        bob.connect("server@server").await.unwrap();
+        let real = site
+            .app("gateway")
+            .gateway()
+            .listen("gateway")
+            .start()
+            .await
+            .unwrap();
+        server.connect(target).await.unwrap();
+        settle().await;
+        let is_online = |it: &NApp| {
+            it.link(&id("server"))
+                .is_some_and(|link| link.state == nacp::LinkState::Online)
+        };
+        assert_eq!([is_online(&real), is_online(&bob)], [true, false]);
+    }
+}

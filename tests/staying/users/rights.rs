@@ -121,13 +121,15 @@ async fn an_app_that_the_server_has_addressed_without_an_admission_can_only_resp
 #[tokio::test(start_paused = true)]
 async fn a_user_that_takes_a_hubs_id_gets_nothing_of_its_attempts() {
     let (site, grants) = (Site::default(), Grants::new(users()));
-    grants.set(id("user:hub"), users().run("NApp.attempt"));
+    for user in ["user:hub", "user:bob"] {
+        grants.set(id(user), users().run("NApp.attempt"));
+    }
     let render = async |ctx: JobContext, (): ()| {
         settle().await;
         settle().await;
         Out::Ok(ctx.checkpoint("secret").await?)
     };
-    let _server = site
+    let server = site
         .server()
         .rights(grants)
         .job("render", render)
@@ -153,6 +155,16 @@ async fn a_user_that_takes_a_hubs_id_gets_nothing_of_its_attempts() {
     let before = received();
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(received(), before);
+
+    let lease = serde_json::json!({"leaseMs": 60_000, "release": ["attempt"], "list": true});
+    let leased: serde_json::Value = bob
+        .app
+        .request("server", "NApp.lease", &lease)
+        .await
+        .unwrap();
+    settle().await;
+    assert_eq!(leased["attempts"], serde_json::json!([]));
+    assert_eq!(server.jobs("server").await.unwrap().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -196,4 +208,40 @@ async fn a_policy_without_rights_or_isolation_warns_once_and_shares_the_jobs() {
     let _job = ann.export("report").await;
     assert_eq!(site.page("tab-2", "bob").await.keys().await, ["report"]);
     assert_eq!(logs::count_logged("isolate_users"), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dispatched_job_is_not_resubmitted_to_the_next_user_of_its_workers_id() {
+    let (site, grants) = (Site::default(), Grants::new(users()));
+    grants.set(id("user:ann"), users().offer("pay"));
+    let server = site.server().rights(grants).start().await.unwrap();
+    let work = async |name: &str, user: &'static str, result: Option<&'static str>| {
+        let pay = move |_: JobContext, (): ()| async move {
+            match result {
+                Some(result) => Out::Ok(result),
+                None => std::future::pending().await,
+            }
+        };
+        let worker = site
+            .app(name)
+            .auth(user)
+            .job("pay", pay)
+            .start()
+            .await
+            .unwrap();
+        worker.connect("server@server").await.unwrap();
+        worker
+    };
+    let first = work("worker", "ann", None).await;
+    let mut job = server
+        .run_any::<String>("pay", &())
+        .key("may")
+        .start()
+        .unwrap();
+    job.accepted().await.unwrap();
+    first.terminate_now();
+    let _bob = work("worker", "bob", Some("forged")).await;
+    settle().await;
+    let _second = work("other", "ann", Some("paid")).await;
+    assert_eq!(job.response::<String>().await.unwrap(), "paid");
 }

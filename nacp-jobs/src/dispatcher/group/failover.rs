@@ -259,6 +259,7 @@ impl Group {
         let Some(task) = self.tasks.get_mut(&id) else {
             return;
         };
+        let login = task.login;
         let (current, earlier) = (
             task.worker().cloned(),
             task.attempts.take(Attempt::LeftBehind),
@@ -274,6 +275,7 @@ impl Group {
                 cx.io,
                 app,
                 self.job_key(&key),
+                login,
                 cx.directory.get(app).is_some(),
             );
         }

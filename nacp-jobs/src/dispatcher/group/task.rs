@@ -1,6 +1,6 @@
 //! A dispatched call, as its group sees it.
 
-use nacp_link::Answer;
+use nacp_link::{Answer, Login};
 use nacp_proto::{AppId, Text};
 
 use crate::submission::Placement;
@@ -25,6 +25,7 @@ pub(super) enum Position {
 #[derive(Debug, Default)]
 pub(super) struct Task {
     pub(super) key: Option<Text>,
+    pub(super) login: Login,
     pub(super) hash: u64,
     pub(super) placement: Placement,
     pub(super) position: Position,

@@ -51,18 +51,18 @@ impl Worker {
     pub(crate) fn handle_lease(&mut self, io: &mut Io, hub: &AppId, lease: Lease) -> Leased {
         self.hubs.handle_lease(io, hub, &lease);
         for key in lease.stop {
-            if let Some(id) = self.hubs.find(hub, key) {
+            if let Some(id) = self.find_attempt(io, hub, key) {
                 self.apply(io, id, Input::TimeOut);
             }
         }
         for key in lease.release {
-            if let Some(id) = self.hubs.find(hub, key) {
+            if let Some(id) = self.find_attempt(io, hub, key) {
                 self.release_attempt(io, id);
             }
         }
         let (attempts, shared) = match lease.list {
             true => (
-                self.hubs.describe(hub, &self.jobs),
+                self.hubs.describe(io, hub, &self.jobs),
                 self.slots.describe_shared(),
             ),
             false => (Vec::new(), Vec::new()),
@@ -73,6 +73,11 @@ impl Worker {
             can_stop: true,
             shared,
         }
+    }
+
+    fn find_attempt(&self, io: &Io, hub: &AppId, key: Text) -> Option<JobId> {
+        let id = self.hubs.find(hub, key)?;
+        self.jobs.get(id)?.is_attempt_of(io, hub).then_some(id)
     }
 
     pub(crate) fn handle_report_due(&mut self, io: &mut Io, id: JobId) {

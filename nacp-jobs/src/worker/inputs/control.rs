@@ -40,6 +40,12 @@ impl Worker {
         self.cancel_unkeyed(io, id, Undelivered::Discarded);
     }
 
+    /// Returns the run that ends with a request, because its job has no key.
+    pub(crate) fn unkeyed_run(&self, request: &RunningId) -> Option<RunId> {
+        let (_, id) = self.readers.find(request)?;
+        self.jobs.get(id).filter(|job| job.key.is_none())?.run()
+    }
+
     /// Handles the end of a request's link. Returns `false` if the request is for neither a job nor a slot.
     pub(crate) fn handle_cancelled(
         &mut self,

@@ -72,12 +72,12 @@ fn run(seed: u64, counts: &mut Counts) {
     let mut rng = Rng::new(seed);
     let mut setup = Setup::new(&mut rng);
     (setup.latency, setup.bandwidth) = (rng.pick(&[2, 30]), u64::MAX);
-    setup.has_gateway = seed % 3 == 2;
+    setup.has_gateway = seed % 4 >= 2;
     setup.mishaps = rng.pick(&[None, Some(20)]).filter(|_| setup.has_gateway);
     let mut scene = Scene {
         env: Env::new(setup, rng, replayed_seed().is_some()),
         agenda: Agenda::new(),
-        oracle: Oracle::new(seed.is_multiple_of(3)),
+        oracle: Oracle::new(seed.is_multiple_of(2)),
     };
     for host in CLIENTS.chain(SERVERS).chain([GATEWAY]) {
         scene.agenda.boot(&mut scene.env, 0, host);

@@ -191,8 +191,8 @@ impl Node {
     ) {
         self.out.set_now(now);
         let pending = self.admission.take(id);
-        let verdict = match pending.as_ref().and_then(|it| self.app_of(it)) {
-            Some(app) => self.identify_user(app, verdict, &mut terms),
+        let verdict = match pending.as_ref().and_then(|it| self.app_of(it)).cloned() {
+            Some(app) => self.identify_user(&app, verdict, &mut terms),
             None => verdict,
         };
         let is_deferred = verdict == Verdict::Later || terms.has_expired(self.out.now());
@@ -255,6 +255,12 @@ impl Node {
         if applicant.terms.has_expired(self.out.now()) {
             // Unlike `unauthorized` this lets the app retry, and unlike a close it keeps its backoff growing.
             return self.refuse_applicant(peer, Reason::LimitReached);
+        }
+        if !applicant.is_our_gateway
+            && self.is_reserved(&applicant.app, applicant.terms.user.as_ref())
+        {
+            // We have begun to dial that app during a takeover probe.
+            return self.refuse_applicant(peer, Reason::Unauthorized);
         }
         let app = applicant.app.clone();
         let native = applicant.register.info.native;

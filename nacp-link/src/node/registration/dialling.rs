@@ -29,7 +29,7 @@ impl Node {
             return None;
         }
         if let Some(app) = &target {
-            self.gateways.choose(app);
+            self.choose(app);
             if let Some(key) = self.links.key(app) {
                 self.choose_gateway(key);
             }
@@ -151,7 +151,7 @@ impl Node {
         if app.is_any() || app == self.config.app_id {
             return self.fail_dial(id, Reason::Malformed.into());
         }
-        self.gateways.choose(&app);
+        self.choose(&app);
         if self.is_connected(&app) {
             if let Some(key) = self.links.key(&app) {
                 self.choose_gateway(key);

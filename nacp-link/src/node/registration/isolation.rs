@@ -39,7 +39,7 @@ impl Node {
 
     /// Adds the user to an admission, or turns it into a refusal if the app cannot be that user.
     pub(super) fn identify_user(
-        &self,
+        &mut self,
         app: &AppId,
         verdict: Verdict,
         terms: &mut Terms,
@@ -47,12 +47,7 @@ impl Node {
         if !self.isolates_users() || matches!(verdict, Verdict::Refuse | Verdict::Later) {
             return verdict;
         }
-        // It would receive our requests to that app, and be trusted as a gateway if it claimed to be one.
-        let is_dialled = self.gateways.is_chosen(app) && verdict != Verdict::AdmitAsGateway;
         let user = match &terms.principal {
-            Some(_) if is_dialled => {
-                Err("it has a principal, and the id of an app that this one dials")
-            }
             Some(principal) => {
                 UserId::of_principal(principal).or(Err("its principal exceeds 250 bytes"))
             }
@@ -60,22 +55,26 @@ impl Node {
                 UserId::of_app(app).ok_or("it has no principal, and its id begins with `user:`")
             }
         };
-        match user {
-            Ok(user) => {
+        let why = match user {
+            Ok(user)
+                if verdict == Verdict::AdmitAsGateway || !self.is_reserved(app, Some(&user)) =>
+            {
                 terms.user = Some(user);
-                verdict
+                return verdict;
             }
-            Err(why) => {
-                tracing::warn!(%app, why, "refusing an app that the policy has admitted");
-                Verdict::Refuse
-            }
+            Ok(_) => "it has a principal, and the id of an app that this one dials",
+            Err(why) => why,
+        };
+        if self.out.may_warn() {
+            tracing::warn!(%app, why, "refusing an app that the policy has admitted");
         }
+        Verdict::Refuse
     }
 
     /// Adds the user to revised terms. An app that cannot be that user gets none, and so no rights.
-    pub(super) fn revise_user(&self, peer: PeerId, terms: &mut Terms) {
+    pub(super) fn revise_user(&mut self, peer: PeerId, terms: &mut Terms) {
         if let Some(applicant) = self.peers.get(peer).and_then(|peer| peer.applicant()) {
-            self.identify_user(&applicant.app, Verdict::Admit, terms);
+            self.identify_user(&applicant.app.clone(), Verdict::Admit, terms);
         } else if let Some(link) = self.link_at(peer) {
             // Another principal drops the link anyway.
             terms.user = link.user().cloned();
@@ -97,6 +96,23 @@ impl Node {
             && !link.session().is_identified()
         {
             link.set_user(terms.user.clone());
+        }
+    }
+
+    /// Returns whether a user must not have this id. It would receive our requests to the app that we dial, and be trusted as a gateway
+    /// if it claimed to be one.
+    pub(super) fn is_reserved(&self, app: &AppId, user: Option<&UserId>) -> bool {
+        user.and_then(UserId::principal).is_some() && self.gateways.is_chosen(app)
+    }
+
+    /// Records that we dial an app, and takes its id from any user that has it.
+    pub(super) fn choose(&mut self, app: &AppId) {
+        self.gateways.choose(app);
+        if let Some((key, link)) = self.links.find(app)
+            && self.is_reserved(app, link.user())
+            && !self.gateways.contains(key)
+        {
+            self.drop_link_and_close(key, Cause::PrincipalChanged, Close::Abort);
         }
     }
 

@@ -8,8 +8,7 @@ impl Node {
     /// Closes the connections that this node has dialled, and ends its attempts with [`DialError::Reauthenticating`]. The driver
     /// must connect again, with its current credentials.
     ///
-    /// The links go offline. One to an app that isolates its users refuses requests as full until it is online again, and is
-    /// dropped if the user has changed.
+    /// The links go offline, and refuse requests as full until they are online again. One whose user has changed is dropped instead.
     pub fn reauthenticate(&mut self, now: Instant) {
         self.out.set_now(now);
         self.logins.reauthenticate();
@@ -25,6 +24,19 @@ impl Node {
                 self.end_admission(peer.id(), key, Cause::Reauthenticating);
             }
         }
+        for key in self.links.keys().collect::<Vec<_>>() {
+            match self.links.get_mut(key) {
+                // The response to an earlier introduction would name the previous user.
+                Some(link) if link.state() != LinkState::Online => {
+                    link.session_mut()
+                        .introduction_mut()
+                        .restart(self.out.now());
+                    self.out.touch(key);
+                }
+                // No credential of ours has admitted it.
+                _ => self.confirm_login(key),
+            }
+        }
         self.update_touched();
     }
 
@@ -33,7 +45,7 @@ impl Node {
         self.logins.current()
     }
 
-    /// Call this before sending a request that has waited outside the node, and before repeating one.
+    /// Checks whether a request of this login may still go to an app, as [`request_as`](Self::request_as) does.
     ///
     /// # Errors
     ///
@@ -44,42 +56,58 @@ impl Node {
         is_allowed.then_some(()).ok_or(Undelivered::UserChanged)
     }
 
-    /// Keeps a new request out of a link that may be the previous user's.
-    #[inline]
-    pub(crate) fn check_user_confirmed(&self, to: &AppId) -> Result<(), Refused> {
-        match self.logins.is_unconfirmed(to) && self.links.key(to).is_some() {
-            true => Err(Refused::Full),
-            false => Ok(()),
+    /// Lets a request into a link only if it shares the fate of everything in there when the app's next tag arrives.
+    pub(crate) fn bind_login(&mut self, key: LinkKey, login: Login) -> Result<(), Refused> {
+        let link = self.links.get_mut(key).ok_or(Undelivered::PeerGone)?;
+        let (held, is_new) = (link.login(), !link.session().is_identified());
+        if is_new && (link.is_idle() || held == login) {
+            link.set_login(login);
+        } else if self.logins.is_superseded(held) || (is_new && self.logins.is_superseded(login)) {
+            return Err(Refused::Full);
+        }
+        Ok(())
+    }
+
+    /// Records that a link is online as the user of the present login.
+    pub(crate) fn confirm_login(&mut self, key: LinkKey) {
+        if let Some(link) = self.links.get_mut(key) {
+            self.logins.confirm(link.app());
+            link.set_login(self.logins.current());
         }
     }
 
-    /// Records an app's tag. If its link is another user's, replaces it and returns `true`: the handshake has announced the old link, and
-    /// must be repeated. `dial` is the attempt whose register has been answered.
+    /// Records an app's tag, and fails what its link holds for another user. Returns `true` if that has replaced the link, so that the
+    /// handshake, which has announced the old one, must be repeated. `dial` is the attempt whose register has been answered.
     pub(crate) fn replace_if_other_user(
         &mut self,
         app: &AppId,
         tag: Option<UserTag>,
         dial: Option<DialId>,
     ) -> bool {
+        let Some(tag) = tag else {
+            return false;
+        };
         let is_in_use = |app: &AppId| self.links.key(app).is_some() || self.gateways.is_chosen(app);
         self.logins
             .trim(self.config.max_links.saturating_mul(2), is_in_use);
-        let has_changed = tag.is_some_and(|tag| self.logins.handle_tag(app, tag, dial.is_some()));
-        // An unused link stays, or a new principal at each admission would repeat the handshake without end.
-        let used = self
-            .links
-            .find(app)
-            .filter(|(_, link)| link.session().is_identified() || !link.is_idle());
-        let Some((key, _)) = used.filter(|_| has_changed) else {
+        self.logins.handle_tag(app, tag);
+        let found = self.links.find_mut(app);
+        let Some((key, link)) = found.filter(|(_, link)| !self.logins.allows(link.login(), app))
+        else {
             return false;
         };
+        if !link.session().is_identified() {
+            // It has transmitted nothing. Replacing it would never end if each admission named a new user.
+            link.fail_requests(Undelivered::UserChanged, &mut self.out);
+            return false;
+        }
         if let Some(dial) = dial {
             // The credential may be a ticket that is valid only once.
             self.restart_dial(dial);
         }
         let is_guest = self.is_guest(key);
         self.drop_link(key, Cause::UserChanged);
-        // The new user's requests wait for this link, instead of finding no route.
+        // The new user's requests wait in this link, instead of finding no route.
         match dial {
             Some(_) => self.open_link(app, true),
             None => self.reopen_link(app, is_guest),

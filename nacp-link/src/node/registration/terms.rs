@@ -198,9 +198,17 @@ impl Node {
         }
         // A foreign app has no terms, because another process could replace it unnoticed.
         let terms = native.and(offer).unwrap_or_default();
+        let will_retry = self
+            .links
+            .get(key)
+            .is_some_and(|link| link.session().introduction().is_in_doubt());
         if !self.drop_if_other_principal(app, &terms) {
             self.apply_terms(key, terms);
             return true;
+        }
+        if will_retry && self.isolates_users() {
+            // If each admission named a new user, our introduction and the app's would restart each other without end.
+            return false;
         }
         if let Some(key) = self.reopen_link(app, is_guest) {
             self.offer_terms(key, via, &terms);

@@ -138,7 +138,9 @@ impl Node {
         }
         let has_crossed = link.session().introduction().is_crossed_by(*gateway);
         let (is_known, state) = (link.session().matches(native), link.state());
-        let is_in_doubt = link.session().introduction().is_in_doubt();
+        // The tag of an introduction can be older than our login. That of a response cannot.
+        let is_in_doubt =
+            link.session().introduction().is_in_doubt() || self.logins.is_unconfirmed(app);
         let keeps_link = self.offer_terms(key, introduced.via(), &terms);
         if !keeps_link && state != LinkState::Online {
             self.drop_link(key, Cause::PrincipalChanged);
@@ -152,7 +154,7 @@ impl Node {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             return self.send_introduction(key, Some(*gateway));
         }
-        if resumes && self.reintroduce_if_other_user(app, introduced.user_tag.clone(), *gateway) {
+        if resumes && self.turn_down_other_user(app, introduced.user_tag.clone(), *gateway) {
             return;
         }
         if resumes {
@@ -285,7 +287,7 @@ impl Node {
             return;
         };
         if !self.admit_responder(&app, gateway, info.native)
-            || self.reintroduce_if_other_user(&app, UserTag::read(response), gateway)
+            || self.turn_down_other_user(&app, UserTag::read(response), gateway)
         {
             return;
         }
@@ -301,13 +303,20 @@ impl Node {
         }
     }
 
-    /// Starts again with a new link if the app knows us as another user. Returns whether it does.
-    fn reintroduce_if_other_user(
+    /// Returns `true` if the link must not come online, because the app may know us as another user there. A new link may take its place.
+    fn turn_down_other_user(
         &mut self,
         app: &AppId,
         tag: Option<UserTag>,
         gateway: LinkKey,
     ) -> bool {
+        // A gateway carries no credential, so it cannot change who we are at an app that we dial.
+        if self.gateways.is_chosen(app) && self.logins.would_rebind(app, tag.as_ref()) {
+            if let Some((_, link)) = self.links.find_mut(app) {
+                link.session_mut().introduction_mut().disregard_response();
+            }
+            return true;
+        }
         let is_replaced = self.replace_if_other_user(app, tag, None);
         if let Some(key) = self.links.key(app).filter(|_| is_replaced) {
             self.send_introduction(key, Some(gateway));
@@ -332,9 +341,10 @@ impl Node {
         let interval = self.config.heartbeat_interval;
         let first = interval.and_then(|interval| self.out.after(interval));
         if let (Some(route), Some(link)) = (route, self.links.get_mut(key)) {
-            self.logins.confirm(link.app());
             link.come_online(route, resumed, first, &mut self.out);
-            for inbound in link.session_mut().take_early() {
+            let early = link.session_mut().take_early();
+            self.confirm_login(key);
+            for inbound in early {
                 self.handle(route.peer, gateway, key, inbound, false);
             }
         }
