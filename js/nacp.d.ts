@@ -193,7 +193,10 @@ type JobHandlers<Api> = unknown extends Api ? Record<string, JobHandler> : { [N 
 
 /** Resource limits. Each is a positive integer or `Infinity`. */
 export interface Limits {
-  /** Messages in the backlog of one link beyond which events and progress updates are dropped; 1024 by default. */
+  /**
+   * Messages in the backlog of one link beyond which events and progress updates are dropped; 1024 by default. A higher value also
+   * allows that many unacknowledged messages, up to 3072, on a direct link to a native app. Otherwise 1024 or `foreignWindow` applies.
+   */
   queueMaxCount?: number;
   /** The same limit in bytes, applied independently; 4 GiB by default. `memoryMax` applies as well. */
   queueMaxBytes?: number;

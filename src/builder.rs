@@ -438,6 +438,9 @@ impl Builder {
 
     /// Limits each link's backlog, its unacknowledged messages, and a reader's unread events or progress to
     /// `count` each. Default 1024; must not be zero.
+    ///
+    /// So that the peer recognizes every duplicate, sending pauses at 3072 unacknowledged messages whatever the cap, at 1024 behind a
+    /// gateway, and at 32 towards another implementation. `Evict` allows 3072 behind a gateway too, and `Strict` never pauses.
     pub fn queue_max_count(mut self, count: usize) -> Self {
         self.stream_capacity = count;
         self.config(|config| config.queue_max_count(count))

@@ -144,6 +144,15 @@ test("a request from a restarted foreign app survives the sentinel check", async
   assert.deepEqual([signals.map(({ aborted }) => aborted), app.links.get("peer").resumed], [[true, false], false]);
 });
 
+for (const [queueMaxCount, sent] of [[2, 1024], [1500, 1500], [Infinity, 3072]]) {
+  test(`a queueMaxCount of ${queueMaxCount} allows ${sent} unacknowledged messages`, async (t) => {
+    const { app, connect } = scenario(t, { limits: { queueMaxCount } });
+    const wire = await connect();
+    for (const n of range(sent + 1)) app.links.get("peer").request("note", n).catch(() => {});
+    assert.equal(requestsTo(wire, "note").length, sent);
+  });
+}
+
 test("at most 32 messages to a foreign app are unacknowledged", async (t) => {
   const { app, connect } = scenario(t);
   const wire = await connect({});

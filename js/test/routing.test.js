@@ -183,7 +183,7 @@ test("a timeout or an undecodable message leaves the shared connection open", as
 
 for (const [limit, count, size] of [["4 MiB", 4, 1_000_000], ["1024 messages", 1024, 1]]) {
   test(`at most ${limit} are unacknowledged through a gateway`, async (t) => {
-    const { wire, reach } = await setUp(t);
+    const { wire, reach } = await setUp(t, { limits: { queueMaxCount: 2000 } });
     const link = await reach();
     range(count + 2).forEach(() => watch(link.request("work", new Uint8Array(size))));
     assert.equal(requestsTo(wire, "work").length, count);

@@ -135,6 +135,9 @@ options! {
     takeover_probe: Duration = Duration::from_secs(2);
     /// The maximum number of messages in a link's backlog and, separately, in its ack-pending
     /// table. Default 1024.
+    ///
+    /// So that the peer recognizes every duplicate, sending pauses at 3072 unacknowledged messages whatever the cap, at 1024 behind a
+    /// gateway, and at 32 towards another implementation. `Evict` allows 3072 behind a gateway too, and `Strict` never pauses.
     queue_max_count: usize = 1024;
     /// The maximum bytes in a link's backlog and, separately, in its ack-pending table. Default 4
     /// GiB.

@@ -17,6 +17,8 @@ export const PROTOCOL = Object.freeze({
   dedupWindow: 4096,
   /** Unacknowledged messages towards a native app. */
   sendWindow: 1024,
+  /** How far `queueMaxCount` can raise that on a direct link (specification, section 6.1). */
+  maxSendWindow: 3072,
 });
 
 /** Defaults of the `limits` option, which `nacp.d.ts` documents. */

@@ -100,9 +100,10 @@ export class Sender {
    * @param {Channel} channel
    */
   open(channel) {
-    const { foreignWindow, chunkSize } = this.#napp.limits;
+    const { foreignWindow, chunkSize, queueMaxCount } = this.#napp.limits;
+    const nativeWindow = Math.max(PROTOCOL.sendWindow, channel.gateway ? 0 : Math.min(queueMaxCount, PROTOCOL.maxSendWindow));
     // The TypeScript implementation remembers one window of ids for all its peers together, so a long replay would run handlers twice.
-    const window = Math.min(PROTOCOL.sendWindow, this.#link.isNative ? Infinity : foreignWindow);
+    const window = this.#link.isNative ? nativeWindow : Math.min(PROTOCOL.sendWindow, foreignWindow);
     const chunk = Math.min((channel.gateway ?? this.#link).isNative ? CHUNK : Infinity, chunkSize);
     this.outbox.bind(channel, chunk, window, this.#link.peer);
   }

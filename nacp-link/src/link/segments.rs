@@ -11,7 +11,7 @@ use crate::{OverflowPolicy, Refused, Token};
 
 /// The parentId that makes a signal a segment.
 pub(crate) const SEGMENT: MessageId = MessageId::sequenced(out::NO_PLACE, 1);
-/// A quarter of the span, which a higher cap does not raise.
+/// A quarter of the default span. A higher cap does not raise it.
 const MAX_SEGMENTS: usize = 256;
 /// The default of `queue_max_count`.
 const MAX_EXEMPT: usize = 1024;

@@ -232,6 +232,20 @@ fn a_call_that_no_gateway_could_deliver_ends_with_the_farewell_behind_it() {
 }
 
 #[test]
+fn a_higher_cap_leaves_no_more_than_1024_unacknowledged() {
+    let gateway = quiet("g").is_gateway(true);
+    let mut world = World::with([quiet("a").queue_max_count(2000), quiet("b"), gateway]);
+    world.link(0, 2);
+    let wire = world.link(1, 2);
+    world.signal(0, "b", "m0");
+    world.run();
+    world.hold(wire, DIALLER);
+    world.signals(0, "b", 1..=1100);
+    world.run();
+    assert_eq!(world.handled(1).len(), 1 + 1024);
+}
+
+#[test]
 fn the_first_messages_to_an_app_evict_none_of_each_other() {
     let mut world = World::with([
         quiet("a").queue_max_count(2),

@@ -86,17 +86,19 @@ fn what_is_sent_during_a_replay_pushes_no_repeatable_id_out() {
 }
 
 #[test]
-fn no_more_than_1024_are_out_however_large_the_own_cap_is() {
-    let mut world = World::with([quiet("a").queue_max_count(10_000), quiet("b")]);
-    let wire = world.link(0, 1);
-    world.hold(wire, ACCEPTOR);
-    let tokens = world.signals(0, "b", 1..=10_000);
-    world.run();
-    assert_eq!(world.handled(1).len(), 1024);
-    world.cut(wire);
-    world.link(0, 1);
-    assert_eq!(world.outcomes(0, &tokens), vec!["delivered"; 10_000]);
-    assert_eq!(world.handled(1).len(), 10_000);
+fn ack_pending_follows_the_cap_up_to_3072_and_its_replay_is_recognized() {
+    for (cap, out) in [(2000, 2000), (10_000, 3072)] {
+        let mut world = World::with([quiet("a").queue_max_count(cap), quiet("b")]);
+        let wire = world.link(0, 1);
+        world.hold(wire, ACCEPTOR);
+        let tokens = world.signals(0, "b", 1..=4000);
+        world.run();
+        assert_eq!(world.handled(1).len(), out);
+        world.cut(wire);
+        world.link(0, 1);
+        assert_eq!(world.outcomes(0, &tokens), vec!["delivered"; 4000]);
+        assert_eq!(world.handled(1).len(), 4000);
+    }
 }
 
 #[test]

@@ -25,6 +25,9 @@ pub(crate) struct LifecycleArgs {
     heartbeat: Option<Duration>,
 
     /// Most messages in a link's backlog, and in its ack-pending table [default: 1024]
+    ///
+    /// Unless --overflow is strict, ack-pending holds at most 3072 messages, and 32 for a TypeScript
+    /// app, so that the app recognizes every duplicate.
     #[arg(long, value_name = "N", hide_short_help = true)]
     queue_max_count: Option<NonZeroUsize>,
 

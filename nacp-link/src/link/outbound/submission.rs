@@ -11,8 +11,12 @@ use crate::link::context::Context;
 use crate::out::Out;
 use crate::peer::{Peer, Submitter};
 
-/// The most records from the oldest unacknowledged one on. It is well within the app's deduplication window of 4096 ids.
-const MAX_SPAN: usize = 1024;
+/// The most records from the oldest unacknowledged one on. It leaves a quarter of the app's deduplication window of 4096 ids to
+/// the control lane.
+const MAX_SPAN: usize = 3072;
+
+/// A gateway may lose records, so both the span before a record and the span after it can arrive before its duplicate.
+const RELAYED_SPAN: usize = 1024;
 
 /// The span towards a foreign app. The reference implementation remembers `queueMaxCount` ids, 1024 by default, for all its peers
 /// together.
@@ -130,9 +134,10 @@ impl Outbound {
             OverflowPolicy::Strict => true,
             _ if cx.session.is_foreign() && span.count > FOREIGN_SPAN => false,
             // Evicted records do not shorten the span, and its ACKs may never come.
-            OverflowPolicy::Evict => span.count <= 3 * MAX_SPAN,
+            OverflowPolicy::Evict => span.count <= MAX_SPAN,
             OverflowPolicy::EvictOffline | OverflowPolicy::Wait => {
-                let most = cx.config.queue_max_count.min(MAX_SPAN);
+                let ceiling = cx.state.gateway().map_or(MAX_SPAN, |_| RELAYED_SPAN);
+                let most = cx.config.queue_max_count.min(ceiling);
                 span.count <= 1 || (span.count <= most && span.bytes <= cx.config.queue_max_bytes)
             }
         };
