@@ -164,8 +164,8 @@ fn a_table_is_known_by_its_name_unless_it_is_json_or_lines() {
     for (name, text, options, expected) in [
         ("a.CSV", "id;n\n007;1", "", json!([{"id": "007", "n": "1"}])),
         ("b.tsv", "id\n1,5", "", json!([{"id": "1,5"}])),
-        ("c.csv", "\"id\"\n7", "", json!(["id", 7])),
-        ("d.csv", "\"id\"\n7", "--input csv", json!([{"id": "7"}])),
+        ("c.csv", "\"id\"\n7", "", json!([{"id": "7"}])),
+        ("d.csv", "\"id\"\n7", "--input jsonl", json!(["id", 7])),
         ("e.csv", "a,b\n1,2", "--lines", json!(["a,b", "1,2"])),
     ] {
         fs::write(farm.path(name), text).unwrap();

@@ -168,10 +168,10 @@ impl Reading {
             Some(layout) if layout.is_table() && !is_regular(&file) => {
                 return tables::spool(blocking(file));
             }
-            None if named.is_some() && is_regular(&file) => {
-                if !tables::is_json(&file)? {
+            None if named.is_some() => {
+                if is_regular(&file) && !tables::is_json(&file)? {
                     self.layout = named;
-                } else if file.metadata()?.len() > 0 {
+                } else if !is_regular(&file) || file.metadata()?.len() > 0 {
                     let name = self.name();
                     notes.note(format_args!(
                         "{name} is read as JSON; --input csv reads it as a table"

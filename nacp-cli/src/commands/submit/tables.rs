@@ -21,21 +21,25 @@ pub(super) fn layout_by_name(path: &Path) -> Option<Layout> {
 }
 
 /// Returns whether a file is JSON input, whatever its name, and rewinds it. Broken JSON counts, or it would pass for one column.
+/// Lines of strings do not, because that is how a quoted column looks.
 pub(super) fn is_json(mut file: &File) -> io::Result<bool> {
-    let is_meant = starts_as_json(file);
+    let start = first_bytes(file);
     file.rewind()?;
-    let is_json = is_meant || is_valid_json(file);
+    let is_json = match start[..] {
+        [b'{', b'"' | b'\'' | b'}'] | [b'[', b'{' | b'[' | b'"' | b'-' | b'0'..=b'9'] => true,
+        [b'"', ..] => false,
+        _ => is_valid_json(file),
+    };
     file.rewind()?;
     Ok(is_json)
 }
 
-fn starts_as_json(source: impl Read) -> bool {
+fn first_bytes(source: impl Read) -> Vec<u8> {
     let bytes = text::Reader::new(source).bytes().map_while(Result::ok);
-    let start = bytes.filter(|byte| !byte.is_ascii_whitespace()).take(2);
-    matches!(
-        Vec::from_iter(start)[..],
-        [b'{', b'"' | b'\'' | b'}'] | [b'[', b'{' | b'[' | b'"' | b'-' | b'0'..=b'9']
-    )
+    bytes
+        .filter(|byte| !byte.is_ascii_whitespace())
+        .take(2)
+        .collect()
 }
 
 fn is_valid_json(source: impl Read) -> bool {
@@ -64,7 +68,9 @@ mod tests {
     #[test]
     fn valid_and_broken_json_is_no_table() {
         for (text, expected) in [
-            ("\"a\"\n\"b\"\n", true),
+            ("\"a\"\n\"b\"\n", false),
+            ("\u{feff}\r\n\"id\"\r\n7\r\n", false),
+            ("\"id\"", false),
             ("1\n2", true),
             ("[true]", true),
             ("{\"a\":1}\n{\"a\":", true),
