@@ -41,17 +41,21 @@ pub(crate) fn run(args: &ExplainArgs, output: &mut Output) -> Result<(), Stop> {
     if let Some(exit) = exit_code(code) {
         return explain_exit(exit, output);
     }
-    let known = reasons::find(code).or_else(|| reasons::find_retired(code));
-    let known = known.ok_or_else(|| unknown(code))?;
-    output.human(Tone::Strong.paint(known.word))?;
-    told("type", known.met.words(), output)?;
-    told("means", known.meaning, output)?;
-    told("heals", known.heals, output)?;
-    told("try", known.advice, output)?;
-    rows(std::iter::once(known), output)?;
+    let reasons = reasons::meanings(code);
+    if reasons.is_empty() {
+        return Err(unknown(code).into());
+    }
+    for known in &reasons {
+        output.human(Tone::Strong.paint(known.word))?;
+        told("type", known.met.words(), output)?;
+        told("means", known.meaning, output)?;
+        told("heals", known.heals, output)?;
+        told("try", known.advice, output)?;
+    }
+    rows(reasons.iter().copied(), output)?;
     let explained = Explained {
         exit_code: None,
-        reasons: vec![known],
+        reasons,
     };
     Ok(output.document("explain", explained, None)?)
 }

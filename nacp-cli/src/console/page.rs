@@ -114,7 +114,7 @@ impl Page {
             own: self.plan.is_named.then_some(self.plan.own.as_str()),
             auth: self.plan.auth.as_ref().map(|secret| secret.reveal()),
             failure: self.lock().clone(),
-            reasons: reasons::all()
+            reasons: reasons::failures()
                 .map(|known| (known.word, known.meaning))
                 .collect(),
         };

@@ -1,10 +1,12 @@
 //! The meaning, recovery and remedy of each reason code, used by hints and by `explain`.
 
+mod causes;
 mod here;
 mod kinds;
 mod link;
 mod retired;
 mod traffic;
+mod waits;
 
 use serde::Serialize;
 
@@ -32,6 +34,8 @@ pub(crate) enum Met {
     Send,
     Report,
     Here,
+    Link,
+    Wait,
 }
 
 impl Met {
@@ -43,21 +47,33 @@ impl Met {
             Self::Send => "a delivery failure",
             Self::Report => "a diagnostic report",
             Self::Here => "an error from nacp-cli",
+            Self::Link => "a link's change of state",
+            Self::Wait => "why a job waits",
         }
     }
 }
 
+/// Looks up the reason of a failure.
 pub(crate) fn find(word: &str) -> Option<&'static Known> {
-    all().find(|known| known.word == word)
+    failures().find(|known| known.word == word)
 }
 
-/// Looks up a reason that only earlier versions produce.
-pub(crate) fn find_retired(word: &str) -> Option<&'static Known> {
-    retired::RETIRED.iter().find(|known| known.word == word)
+/// Returns every present meaning of a word, or else the one that it had in earlier versions.
+pub(crate) fn meanings(word: &str) -> Vec<&'static Known> {
+    let is_it = |known: &&Known| known.word == word;
+    let mut meanings: Vec<_> = all().filter(is_it).collect();
+    if meanings.is_empty() {
+        meanings.extend(retired::RETIRED.iter().find(is_it));
+    }
+    meanings
 }
 
 /// In the order in which they are met.
 pub(crate) fn all() -> impl Iterator<Item = &'static Known> {
+    failures().chain(causes::CAUSES).chain(waits::WAITS)
+}
+
+pub(crate) fn failures() -> impl Iterator<Item = &'static Known> {
     [link::LINK, traffic::TRAFFIC, kinds::KINDS, here::HERE]
         .into_iter()
         .flatten()
@@ -98,12 +114,14 @@ fn distance(a: &str, b: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::fs;
+    use std::path::Path;
 
-    use super::{Met, all, nearest};
+    use super::{Met, failures, meanings, nearest};
 
     #[test]
     fn each_word_is_there_once() {
-        let mut words: Vec<_> = all().map(|known| known.word).collect();
+        let mut words: Vec<_> = failures().map(|known| known.word).collect();
         words.sort_unstable();
         let before = words.len();
         words.dedup();
@@ -112,12 +130,75 @@ mod tests {
 
     /// The words of the table of reasons in a source of the node.
     fn reasons_of(source: &str) -> Vec<String> {
-        let source = format!("{}/../nacp-link/src/{source}", env!("CARGO_MANIFEST_DIR"));
-        let source = std::fs::read_to_string(source).unwrap();
-        let (_, table) = source.split_once("\nreasons! {\n").unwrap();
+        words_of(&format!("../nacp-link/src/{source}"), "\nreasons! {\n")
+    }
+
+    /// Returns the first string of each line from `start` to the end of its item.
+    fn words_of(path: &str, start: &str) -> Vec<String> {
+        let source = source(&Path::new(env!("CARGO_MANIFEST_DIR")).join(path));
+        let (_, table) = source.split_once(start).unwrap();
         let (table, _) = table.split_once("\n}").unwrap();
         let words = table.lines().filter_map(|line| line.split('"').nth(1));
         words.map(str::to_owned).collect()
+    }
+
+    /// Returns the text of a file, or of all files under a folder.
+    fn source(path: &Path) -> String {
+        match fs::read_dir(path) {
+            Ok(entries) => entries.map(|it| source(&it.unwrap().path())).collect(),
+            Err(_) => fs::read_to_string(path).unwrap(),
+        }
+    }
+
+    #[track_caller]
+    fn assert_explained(words: impl IntoIterator<Item = impl Into<String>>, sample: &str) {
+        let mut words: Vec<String> = words.into_iter().map(Into::into).collect();
+        assert!(words.iter().any(|word| word == sample), "{words:?}");
+        words.retain(|word| meanings(word).is_empty());
+        assert_eq!(words, [""; 0]);
+    }
+
+    #[test]
+    fn every_cause_of_a_link_can_be_explained() {
+        assert_explained(
+            words_of("../nacp-link/src/change.rs", "\ncauses! {\n"),
+            "principal-changed",
+        );
+        assert_explained(
+            words_of("src/commands/watch.rs", "\nfn cause("),
+            "beat-timeout",
+        );
+    }
+
+    #[test]
+    fn every_reason_for_waiting_can_be_explained() {
+        let (source, _) = include_str!("../client/jobs/waiting.rs")
+            .split_once("#[cfg(test)]")
+            .unwrap();
+        let strings = source.split('"').skip(1).step_by(2);
+        assert_explained(strings.filter(|it| !it.contains(' ')), "no-worker");
+    }
+
+    #[test]
+    fn every_reason_that_a_failure_spells_out_can_be_explained() {
+        let source = source(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+        for (call, position, sample) in [
+            ("Failure::new", 2, "foreign"),
+            ("cannot_connect", 0, "connect-timeout"),
+        ] {
+            let call = format!("{call}(");
+            let reasons = source.split(&call).skip(1).filter_map(|arguments| {
+                let reason = arguments.split(',').nth(position)?.trim();
+                reason.strip_prefix('"')?.strip_suffix('"')
+            });
+            assert_explained(reasons, sample);
+        }
+    }
+
+    #[test]
+    fn a_word_with_two_meanings_has_both() {
+        let places: Vec<_> = meanings("expired").iter().map(|known| known.met).collect();
+        assert_eq!(places, [Met::Answer, Met::Link]);
     }
 
     #[test]
@@ -141,7 +222,8 @@ mod tests {
         exist.extend(reasons_of("report.rs"));
         exist.extend(reasons_of("undelivered.rs"));
         // The CLI had this reason before the library, and keeps its category.
-        let known = all().filter(|known| known.met != Met::Here || known.word == "unreachable");
+        let known =
+            failures().filter(|known| known.met != Met::Here || known.word == "unreachable");
         let known: BTreeSet<_> = known.map(|known| known.word.to_owned()).collect();
         assert_eq!(known, exist);
     }

@@ -119,6 +119,13 @@ pub(super) const HERE: &[Known] = &[
         advice: "`nacp-cli result` returns its outcome",
     },
     Known {
+        word: "foreign",
+        met: Met::Here,
+        meaning: "The app is of another implementation, which lacks job keys, job lists and scheduling.",
+        heals: "Not by itself.",
+        advice: "omit the option that needs them, or run the job through a hub",
+    },
+    Known {
         word: "not-a-hub",
         met: Met::Here,
         meaning: "The command needs the job history, which only a hub keeps.",
