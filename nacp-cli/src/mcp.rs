@@ -95,7 +95,7 @@ async fn connect(
                 sleep(delay).await;
                 delay = (delay * 2).min(LONGEST_RETRY);
             }
-            result => return result,
+            result => return result.inspect(|_| session.warn_when_refused(notes)),
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use std::future::pending;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anstream::ColorChoice;
@@ -13,7 +14,7 @@ use nacp::proto::{
     AppId, Body, ChunkSize, Chunker, Decoded, FrameDecoder, Message, MessageId, MsgId, PeerInfo,
     ReassemblyLimits, Response,
 };
-use nacp::{Decl, HandlerError, JobContext, NApp, Payload};
+use nacp::{Applicant, Decision, Decl, HandlerError, JobContext, NApp, Payload};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep};
@@ -253,6 +254,82 @@ async fn a_probe_names_the_slow_stage_and_advises_no_further_probe() {
         let message = "no answer within 2s; the request was acknowledged";
         assert_timed_out(&failure, message, "this stage is slow");
         assert!(!failure.hint.as_ref().unwrap().contains("nacp-cli probe"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_that_runs_out_of_time_does_not_blame_an_app_that_answers() {
+    let app = native().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let plan = plan("w", listener.local_addr().unwrap());
+    tokio::spawn(relay_slowly(listener, app.listen_addrs()[0]));
+    let checks = Checks {
+        count: 100,
+        ..Checks::default()
+    };
+    let (mut output, interrupt) = (quiet(Format::Human), Interrupt::never());
+    let found = probe::examine(plan, checks, Mode::Silent, &mut output, &interrupt).await;
+    let failure = found.unwrap().1.unwrap();
+    assert_eq!((failure.exit, failure.stage), (Exit::TimedOut, "heartbeat"));
+    assert_eq!(
+        failure.message.split(',').next(),
+        Some("the probe used up its 2s: the app answered every earlier step")
+    );
+}
+
+/// Relays one connection, and delays what the app sends.
+async fn relay_slowly(listener: TcpListener, app: SocketAddr) -> std::io::Result<()> {
+    let (mut front, mut back) = (listener.accept().await?.0, TcpStream::connect(app).await?);
+    front.set_nodelay(true).and(back.set_nodelay(true))?;
+    let (mut up, mut down) = (vec![0; 4096], vec![0; 4096]);
+    loop {
+        tokio::select! {
+            Ok(count @ 1..) = front.read(&mut up) => back.write_all(&up[..count]).await?,
+            Ok(count @ 1..) = back.read(&mut down) => {
+                sleep(SECOND / 20).await;
+                front.write_all(&down[..count]).await?;
+            }
+            else => return Ok(()),
+        }
+    }
+}
+
+/// Starts a native app `w` that admits only its first `count` registers.
+async fn admitting(count: usize) -> NApp {
+    let seen = AtomicUsize::new(0);
+    let policy = move |_: &Applicant| match seen.fetch_add(1, Ordering::Relaxed) < count {
+        true => Decision::Admit,
+        false => Decision::Refuse,
+    };
+    let builder = NApp::builder("w").listen("127.0.0.1:0");
+    builder.policy(policy).start().await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_redial_ends_the_wait_unless_another_address_admits_us() {
+    let refused = Some((Exit::LinkLost, "w refused to reconnect: unauthorized"));
+    for (admissions, has_fallback, expected) in
+        [(1, false, refused), (1, true, refused), (2, true, None)]
+    {
+        let (app, other) = (admitting(admissions).await, admitting(0).await);
+        let (address, fallback) = (app.listen_addrs()[0], other.listen_addrs()[0]);
+        let mut plan = plan("w", address);
+        if has_fallback {
+            // A redial tries the fallback first.
+            plan.target = format!("w@{address},{fallback}").parse().unwrap();
+        }
+        let session = Session::start(&plan, |builder| builder)
+            .await
+            .unwrap()
+            .reconnecting();
+        session.connect(plan.deadline()).await.unwrap();
+        session.seen().cut();
+        let waiting = session.unless_refused(async {
+            sleep(8 * SECOND).await;
+            Ok::<_, Failure>(())
+        });
+        let failure = waiting.await.err();
+        assert_eq!(failure.as_ref().map(|it| (it.exit, &*it.message)), expected);
     }
 }
 

@@ -77,7 +77,9 @@ pub(crate) async fn run(
     });
     let session = session.await?.reconnecting();
     let watching = watch(&session, &plan, messages, args.count, output);
-    let ended = interrupt.guard("watch", watching).await;
+    let ended = interrupt
+        .guard("watch", session.unless_refused(watching))
+        .await;
     session.close(interrupt).await;
     ended
 }

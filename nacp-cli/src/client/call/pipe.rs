@@ -42,9 +42,8 @@ pub(crate) async fn run(
         progress: Progress::new(notes),
     };
     let has_argument = argument.is_some();
-    let mut outcome = pipe
-        .run(name, argument.unwrap_or_else(Payload::empty))
-        .await;
+    let running = pipe.run(name, argument.unwrap_or_else(Payload::empty));
+    let mut outcome = session.unless_refused(Box::pin(running)).await;
     drop(pipe);
     match &mut outcome {
         Ok(result) => print_result(result, notes),

@@ -3,7 +3,7 @@ use std::time::Instant;
 
 use nacp::proto::{AppId, Inbound};
 use nacp::transport::{Address, Close, Sender};
-use nacp::{ConnectStage, PeerInfo, Report};
+use nacp::{ConnectError, ConnectStage, PeerInfo, Report};
 use serde::Deserialize;
 
 /// Close reasons that indicate a network problem rather than a protocol violation.
@@ -24,6 +24,10 @@ pub(crate) struct Seen {
     pub(crate) version: Option<String>,
     /// The fault of the other side for which a connection was closed.
     pub(crate) fault: Option<&'static str>,
+    /// The app or gateway that has admitted us, and that the library redials.
+    pub(super) admitted_by: Option<AppId>,
+    /// Why it has refused a redial, if only other settings can help.
+    pub(super) refusal: Option<String>,
     /// How many connections were dialled, and how many have ended.
     dialled: u32,
     ended: u32,
@@ -61,6 +65,7 @@ impl Seen {
                     began: Some(at),
                     dialled: self.dialled,
                     ended: self.ended,
+                    admitted_by: self.admitted_by.take(),
                     ..Self::default()
                 }
             }
@@ -112,6 +117,12 @@ impl Seen {
             && !OF_THE_LINE.contains(reason)
         {
             self.fault = Some(reason);
+        } else if let Report::RegisterError { from, reason, .. } = report
+            && let Some(app) = &self.admitted_by
+            && from.as_ref().is_none_or(|from| from == app)
+            && ConnectError::Register(reason.clone()).is_refusal()
+        {
+            self.refusal = Some(reason.as_str().to_owned());
         }
     }
 

@@ -1,3 +1,4 @@
+mod refusal;
 mod route;
 
 use std::collections::HashSet;
@@ -12,8 +13,8 @@ use futures_util::FutureExt;
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
 use nacp::{
-    Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, RequestHeaders, SubscribeError,
-    Undelivered,
+    Builder, LinkInfo, LinkState, NApp, Reconnect, Report, RequestError, RequestHeaders,
+    SubscribeError, Undelivered,
 };
 use tokio::sync::watch;
 use tokio::task::unconstrained;
@@ -85,7 +86,7 @@ impl Session {
         let node = builder.start().await;
         let node = node.map_err(|error| Failure::local("start", error.to_string()))?;
         let seen = Arc::new(watch::Sender::new(Seen::default()));
-        watch_connections(&node, Arc::clone(&seen))?;
+        watch_connections(&node, &seen)?;
         Ok(Self {
             node,
             target: plan.target.clone(),
@@ -118,7 +119,7 @@ impl Session {
     /// If the node's connections cannot be observed.
     pub(crate) fn with_target(&self, target: Target) -> Result<Self, Failure> {
         let seen = Arc::new(watch::Sender::new(Seen::default()));
-        watch_connections(&self.node, Arc::clone(&seen))?;
+        watch_connections(&self.node, &seen)?;
         Ok(Self {
             node: self.node.clone(),
             target,
@@ -408,14 +409,17 @@ pub(crate) async fn part(node: &NApp, interrupt: &Interrupt) {
 }
 
 /// Takes note of how connections end, and for which fault if the node closed them.
-fn watch_connections(node: &NApp, seen: Arc<watch::Sender<Seen>>) -> Result<(), Failure> {
-    let listening = node.listen("nact:peer:*", move |event| {
-        if let Some(report) = event.payload().report() {
-            seen.send_modify(|seen| seen.reported(report));
-        }
-    });
-    let failed = |error: nacp::ListenError| Failure::local("start", error.to_string());
-    listening.map(drop).map_err(failed)
+fn watch_connections(node: &NApp, seen: &Arc<watch::Sender<Seen>>) -> Result<(), Failure> {
+    for pattern in ["nact:peer:*", Report::REGISTER_ERROR] {
+        let seen = Arc::clone(seen);
+        let listening = node.listen(pattern, move |event| {
+            if let Some(report) = event.payload().report() {
+                seen.send_modify(|seen| seen.reported(report));
+            }
+        });
+        listening.map_err(|error| Failure::local("start", error.to_string()))?;
+    }
+    Ok(())
 }
 
 fn unanswered(stage: &'static str, error: &RequestError) -> Failure {

@@ -66,6 +66,7 @@ impl History<'_> {
             })
             .await
         });
+        let working = session.unless_refused(Box::pin(working));
         let result = session.tell_cuts_during(notes, working).await;
         session.close(interrupt).await;
         result

@@ -87,6 +87,7 @@ pub(super) async fn heartbeat(
     let began = Instant::now();
     let mut latency = Latency::new();
     for _ in 0..checks.count {
+        probe.step_began.set(tokio::time::Instant::now());
         let call = probe.session.node.heartbeat(peer);
         latency.record(
             probe

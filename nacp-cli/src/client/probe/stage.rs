@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::io;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ pub(super) struct Context<'a> {
     pub(super) peer: Option<&'a AppId>,
     pub(super) link: Option<&'a LinkInfo>,
     pub(super) deadline: tokio::time::Instant,
+    pub(super) step_began: &'a Cell<tokio::time::Instant>,
 }
 
 /// How a stage went.

@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::time::Instant;
 
 use nacp::proto::AppId;
@@ -21,6 +22,8 @@ pub(super) struct Probe<'a> {
     pub(super) deadline: tokio::time::Instant,
     /// The stage under way and when it began, once there is a link.
     current: Option<(&'static str, tokio::time::Instant)>,
+    /// When that stage, or its latest heartbeat, began.
+    step_began: Cell<tokio::time::Instant>,
     pub(super) peer: Option<AppId>,
     /// The link as it was right after connecting.
     pub(super) link: Option<LinkInfo>,
@@ -40,6 +43,7 @@ impl<'a> Probe<'a> {
             began: Instant::now(),
             deadline: scope.plan.deadline(),
             current: None,
+            step_began: Cell::new(tokio::time::Instant::now()),
             peer: None,
             link: None,
             decl: None,
@@ -123,9 +127,24 @@ impl<'a> Probe<'a> {
         Ok(health::check(self.context(), peer).await?)
     }
 
-    /// What is usually advised is to run a probe.
+    /// Rewords a timeout: the usual advice is to run a probe, and the earlier steps may have used up the time.
     fn advise(&self, failure: &mut Failure) {
-        if self.current.is_some() && failure.reason == "timeout" {
+        if self.current.is_none() || failure.reason != "timeout" {
+            return;
+        }
+        let limit = self.scope.plan.timeout;
+        let left = self
+            .deadline
+            .saturating_duration_since(self.step_began.get());
+        if left < limit - limit / 10 {
+            failure.message = format!(
+                "the probe used up its {limit:?}: the app answered every earlier step, which left {} ms for this one",
+                left.as_millis()
+            );
+            let advice =
+                "--timeout covers the whole probe: increase it, or send fewer heartbeats with -n";
+            failure.hint = Some(advice.to_owned());
+        } else {
             let advice = "the link is online but this stage is slow: increase --timeout, and check the \
              app's log";
             failure.hint = Some(advice.to_owned());
@@ -138,11 +157,13 @@ impl<'a> Probe<'a> {
             peer: self.peer.as_ref(),
             link: self.link.as_ref(),
             deadline: self.deadline,
+            step_began: &self.step_began,
         }
     }
 
     fn enter(&mut self, stage: &'static str) {
-        self.current = Some((stage, tokio::time::Instant::now()));
+        self.step_began.set(tokio::time::Instant::now());
+        self.current = Some((stage, self.step_began.get()));
     }
 
     /// The stage under way, and since when.

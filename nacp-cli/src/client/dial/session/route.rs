@@ -36,6 +36,12 @@ impl Session {
     /// The stage that failed, and why.
     pub(crate) async fn register(&self, deadline: Instant) -> Result<AppId, Failure> {
         let registered = self.try_register(deadline).await;
+        if let Ok(app) = &registered {
+            let gateway = self.node.link(app).and_then(|link| link.gateway);
+            let dialled = gateway.unwrap_or_else(|| app.clone());
+            self.seen
+                .send_modify(|seen| seen.admitted_by = Some(dialled));
+        }
         registered
             .map_err(|failure| diagnosis::explain_own_id(failure, self.node.app_id(), &self.seen()))
     }
