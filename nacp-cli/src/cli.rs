@@ -3,6 +3,7 @@
 mod global;
 mod log;
 mod run;
+mod unused;
 mod usage;
 
 use clap::{Arg, CommandFactory, Parser, Subcommand};

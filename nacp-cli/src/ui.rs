@@ -12,3 +12,4 @@ pub(crate) mod missed;
 pub(crate) mod output;
 pub(crate) mod running_time;
 pub(crate) mod stdio;
+pub(crate) mod typed_options;

@@ -37,6 +37,7 @@ use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Notes, Output};
+use crate::ui::typed_options::TypedOptions;
 use event::{Event, Events};
 use handler::{Handler, Load};
 pub(crate) use options::{Options, StdoutMode};
@@ -63,6 +64,9 @@ async fn work(
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
     let plan = Plan::with_default_id(&options.dial, None, default_id(options))?;
+    if options.listen.is_none() {
+        TypedOptions::check(|typed| plan.find_unused(&options.dial, &[], typed));
+    }
     let program = Program::new(options, plan.auth.as_ref())?;
     Scratch::create().map_err(|error| {
         Failure::local(

@@ -1,28 +1,27 @@
 //! What surrounds every command: the output, the log, the runtime and the exit code.
 
+use std::ffi::OsString;
 use std::io::ErrorKind;
 
 use clap::{CommandFactory, FromArgMatches};
 use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
 
-use super::{Args, Service, carry_out, log, usage};
-use crate::client::tls::TlsArgs;
+use super::{Args, carry_out, log, unused, usage};
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Format, Output};
+use crate::ui::typed_options::TypedOptions;
 
 /// Runs what was typed, and returns the exit code.
 pub(crate) fn run() -> u8 {
-    let (name, args) = match parse() {
+    let (name, args, typed) = match parse(Args::command(), std::env::args_os()) {
         Ok(parsed) => parsed,
         Err(error) => return usage::answer(error),
     };
     let Args {
-        global,
-        dial,
-        command,
+        global, command, ..
     } = args;
     let name = name.as_str();
     let mut output = Output::new(global.format(), global.color(), global.quiet)
@@ -39,13 +38,7 @@ pub(crate) fn run() -> u8 {
         return usage::written(Err(error)).number();
     }
     log::init(&global, service);
-    let has_identity =
-        dial.own.is_some() || dial.auth_file.is_some() || dial.tls != TlsArgs::default();
-    if has_identity && service == Some(Service::Configured) {
-        tracing::warn!(
-            "{name} ignores --as, --auth-file and the TLS options: set these in its configuration file"
-        );
-    }
+    typed.install(output.notes());
     if command.is_stream() {
         output.stream();
     }
@@ -74,11 +67,16 @@ pub(crate) fn run() -> u8 {
     }
 }
 
-/// Returns the name of the command, which is empty if there is none, and the arguments.
-fn parse() -> Result<(String, Args), clap::Error> {
-    let mut matches = Args::command().try_get_matches()?;
+/// Returns the name of the command, which is empty if there is none, the arguments, and which options were typed.
+pub(super) fn parse(
+    mut program: clap::Command,
+    words: impl Iterator<Item = OsString>,
+) -> Result<(String, Args, TypedOptions), clap::Error> {
+    let matches = program.try_get_matches_from_mut(words)?;
     let name = matches.subcommand_name().unwrap_or_default().to_owned();
-    Ok((name, Args::from_arg_matches_mut(&mut matches)?))
+    let args = Args::from_arg_matches(&matches)?;
+    let typed = unused::find(&program, &matches, &args);
+    Ok((name, args, typed))
 }
 
 fn ended(name: &str, stop: Stop, output: &mut Output) -> Exit {

@@ -16,6 +16,7 @@ use crate::client::dial::Plan;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
+use crate::ui::typed_options::TypedOptions;
 use stages::Probe;
 
 pub(crate) use report::Report;
@@ -53,6 +54,26 @@ pub(crate) enum Mode {
     Silent,
     /// Registration, heartbeats and health only, not printed.
     Brief,
+}
+
+/// Finds the thresholds that cannot decide a verdict.
+pub(crate) fn find_unused_thresholds(
+    warn: Option<Duration>,
+    critical: Option<Duration>,
+    timeout: Duration,
+    typed: &mut TypedOptions,
+) {
+    for (name, threshold) in [("warn", warn), ("critical", critical)] {
+        if let Some(threshold) = threshold.filter(|it| *it > timeout) {
+            let when = format!(
+                "at {threshold:?}, above the --timeout of {timeout:?}; for milliseconds, write a unit as in 50ms"
+            );
+            typed.unused(&[name], when);
+        }
+    }
+    if critical.is_some() && warn >= critical {
+        typed.unused(&["warn"], "unless it is below --critical");
+    }
 }
 
 /// What a probe found, and what went wrong if something did.

@@ -77,6 +77,10 @@ impl Place {
         }
     }
 
+    pub(crate) const fn is_web(&self) -> bool {
+        matches!(self, Self::Web(_))
+    }
+
     /// Where to listen: port 0 is a free one.
     pub(crate) fn to_listen_on(text: &str) -> Result<Self, TargetError> {
         Self::read(text, SocketUrl::to_listen_on)

@@ -52,6 +52,8 @@ pub(crate) struct TlsArgs {
 const SHOWN: usize = 8;
 
 impl TlsArgs {
+    pub(crate) const NAMES: &[&str] = &["keys", "ca", "cert", "key"];
+
     /// What is not said here is as there, in files of this folder.
     pub(crate) fn or(self, other: Self, folder: &Path) -> Self {
         let there = |path: Option<PathBuf>| path.map(|path| folder.join(path));

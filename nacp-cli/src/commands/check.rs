@@ -15,6 +15,7 @@ use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::latency::millis;
 use crate::ui::output::{Format, Output};
+use crate::ui::typed_options::TypedOptions;
 use crate::value::duration::duration;
 use verdict::{Level, Verdict};
 
@@ -115,6 +116,9 @@ async fn judge(
     interrupt: &Interrupt,
 ) -> Result<Verdict, Stop> {
     let plan = Plan::new(&args.dial, args.target.as_ref())?;
+    TypedOptions::check(|typed| {
+        probe::find_unused_thresholds(args.warn, args.critical, plan.timeout, typed);
+    });
     let mut verdict = Verdict::new(args, plan.target.to_string());
     let checks = Checks {
         count: args.count,

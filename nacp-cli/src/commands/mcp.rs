@@ -37,7 +37,7 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let plan = Plan::new(&args.dial, args.targets.first())?;
+    let plan = Plan::with_targets(&args.dial, &args.targets)?;
     let mut targets = args.targets.clone();
     if targets.is_empty() {
         targets.push(plan.target.clone());

@@ -17,6 +17,7 @@ use crate::client::target::Target;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Output, Tone};
+use crate::ui::typed_options::TypedOptions;
 use crate::value::argument::argument;
 use crate::value::duration::duration;
 
@@ -118,6 +119,9 @@ async fn begin(
     interrupt: &Interrupt,
 ) -> Result<Found, Stop> {
     let plan = Plan::new(&args.dial, args.target.as_ref())?;
+    TypedOptions::check(|typed| {
+        probe::find_unused_thresholds(args.warn, args.critical, plan.timeout, typed);
+    });
     let argument = match &args.data {
         Some(data) => Some(argument(Some(data), plan.timeout, output.notes(), interrupt).await?),
         None => None,

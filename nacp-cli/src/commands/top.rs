@@ -18,7 +18,7 @@ use crate::client::target::{Target, address_to_listen_on};
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::latency::millis;
-use crate::ui::output::Output;
+use crate::ui::output::{Notes, Output};
 use crate::ui::running_time;
 use crate::value::duration::duration;
 use frame::Frame;
@@ -64,7 +64,7 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let plan = Plan::new(&args.dial, args.targets.first())?;
+    let plan = Plan::with_targets(&args.dial, &args.targets)?;
     if !args.once && !std::io::stdout().is_terminal() && output.is_human() {
         return Err(Failure::usage("standard output is not a terminal")
             .hint("use --once for one snapshot, or --json for one per line")
@@ -90,15 +90,22 @@ async fn start(args: &TopArgs, plan: &Plan) -> Result<Session, Failure> {
     Ok(Session::start(plan, configure).await?.reconnecting())
 }
 
-/// The first connection to each target must succeed; later ones are retried indefinitely.
-async fn connect(args: &TopArgs, plan: &Plan, session: &Session) -> Result<(), Failure> {
+/// The first connection to each target must succeed; later ones are retried until one is refused.
+async fn connect(
+    args: &TopArgs,
+    plan: &Plan,
+    session: &Session,
+    notes: Notes,
+) -> Result<(), Failure> {
     let mut targets = args.targets.clone();
     if targets.is_empty() && args.listen.is_none() {
         targets.push(plan.target.clone());
     }
     let deadline = plan.deadline();
     for target in targets {
-        session.with_target(target)?.connect(deadline).await?;
+        let session = session.with_target(target)?;
+        session.connect(deadline).await?;
+        session.warn_when_refused(notes);
     }
     Ok(())
 }
@@ -109,7 +116,7 @@ async fn show(
     session: &Session,
     output: &mut Output,
 ) -> Result<(), Stop> {
-    connect(args, plan, session).await?;
+    connect(args, plan, session, output.notes()).await?;
     let node = &session.node;
     if args.once {
         let frame = measured(node, plan).await;

@@ -133,7 +133,10 @@ fn who_has_no_certificate_is_told_who_has_one() {
     assert!(nobody.ends_with(hint), "{nobody}");
     // Where no certificate is shown, none is needed.
     let plain = Served::start();
-    assert_eq!(run(&["ls", &plain.target, "--keys", keys.dir()]).code, 0);
+    let listed = run(&["ls", "-q", &plain.target, "--keys", keys.dir()]);
+    let warning =
+        "warning: --keys has no effect without tls:// or wss://: the connection is not encrypted\n";
+    assert_eq!((listed.code, &*listed.stderr), (0, warning));
 }
 
 #[test]

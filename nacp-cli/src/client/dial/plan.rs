@@ -1,5 +1,5 @@
-use std::env;
 use std::time::Duration;
+use std::{env, slice};
 
 use nacp::proto::{AppId, ChunkSize};
 use nacp::transport::Options;
@@ -10,8 +10,10 @@ use uuid::Uuid;
 
 use crate::client::config::{Context, Secret, parse_proxy};
 use crate::client::options::DialArgs;
-use crate::client::target::Target;
+use crate::client::target::{Place, Target};
+use crate::client::tls::TlsArgs;
 use crate::error::failure::Failure;
+use crate::ui::typed_options::TypedOptions;
 
 /// Where `serve` listens and everything else looks, if nothing else is said.
 const DEFAULT_TARGET: &str = "127.0.0.1:7420";
@@ -50,10 +52,17 @@ impl Plan {
     ///
     /// If the config file or the credential cannot be read, or there is no certificate where one is to be shown.
     pub(crate) fn new(args: &DialArgs, target: Option<&Target>) -> Result<Self, Failure> {
-        Self::with_default_id(args, target, random_app_id())
+        Self::with_targets(args, target.map(slice::from_ref).unwrap_or_default())
     }
 
-    /// Like [`new`](Self::new), with the id to use if the user has not chosen one.
+    /// Like [`new`](Self::new), for a command that takes several targets. The plan has the first.
+    pub(crate) fn with_targets(args: &DialArgs, targets: &[Target]) -> Result<Self, Failure> {
+        let plan = Self::with_default_id(args, targets.first(), random_app_id())?;
+        TypedOptions::check(|typed| plan.find_unused(args, targets, typed));
+        Ok(plan)
+    }
+
+    /// Like [`new`](Self::new), with the id to use if the user has not chosen one, and without warnings.
     pub(crate) fn with_default_id(
         args: &DialArgs,
         target: Option<&Target>,
@@ -97,6 +106,46 @@ impl Plan {
             is_limited: limit.is_some(),
             connect_timeout: connect_timeout.unwrap_or(CONNECT_TIMEOUT).min(timeout),
         })
+    }
+
+    /// Finds the options that apply to none of the targets. `arguments` are the targets that were given by position.
+    pub(crate) fn find_unused(
+        &self,
+        args: &DialArgs,
+        arguments: &[Target],
+        typed: &mut TypedOptions,
+    ) {
+        let targets = || arguments.iter().chain([&self.target]);
+        let places = || targets().flat_map(Target::places);
+        if !arguments.is_empty() {
+            typed.unused(&["target"], "when an argument names the target");
+        }
+        if !places().any(Place::is_encrypted) {
+            typed.unused(
+                TlsArgs::NAMES,
+                "without tls:// or wss://: the connection is not encrypted",
+            );
+        }
+        if !places().any(Place::is_web) {
+            typed.unused(&["proxy", "http-headers-file"], "without ws:// or wss://");
+        }
+        if targets().all(|target| target.app.is_none()) {
+            typed.unused(
+                &["auth-file"],
+                "unless the target names its app: use APP@ADDRESS",
+            );
+        }
+        if self.auth.is_none() && self.http_headers.is_empty() {
+            typed.unused(&["expose-auth"], "without a credential or HTTP headers");
+        } else if places().all(Place::is_encrypted) {
+            typed.unused(&["expose-auth"], "on an encrypted connection");
+        }
+        if args.connect_timeout > Some(self.timeout) {
+            typed.unused(
+                &["connect-timeout"],
+                format_args!("beyond the --timeout of {:?}", self.timeout),
+            );
+        }
     }
 
     /// Returns the defaults for a target, ignoring the environment and the configuration file.

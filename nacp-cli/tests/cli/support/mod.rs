@@ -25,8 +25,9 @@ pub(crate) use nacp_test_support::port::closed_port;
 pub(crate) use system::signal;
 use system::{UNMEASURED, starved};
 
-/// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
-pub(crate) const NEVER_SLOW: &str = "--warn=1h";
+/// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds. It is the default
+/// timeout, above which a threshold gets a warning.
+pub(crate) const NEVER_SLOW: &str = "--warn=10s";
 
 /// A name with an empty label, which the resolver rejects without asking a server.
 pub(crate) const UNRESOLVABLE: &str = "no-such-host..invalid:7420";
