@@ -87,12 +87,13 @@ impl Place {
     }
 }
 
+/// Omits the query of a URL, which may contain a token.
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tcp(address) => address.fmt(f),
             Self::Tls(address) => write!(f, "tls://{address}"),
-            Self::Web(url) => f.write_str(&escaped(url)),
+            Self::Web(_) => f.write_str(&escaped(nacp::Target::from(self).redacted().address())),
             Self::Unix(path) => write!(f, "unix:{}", escaped(path)),
         }
     }
@@ -313,8 +314,9 @@ mod tests {
             let target = parse(text).unwrap();
             assert_eq!(
                 (&*target.to_string(), target.fallbacks.len()),
-                (text, fallbacks)
+                (text.split('?').next().unwrap(), fallbacks)
             );
+            assert!(fallbacks > 0 || text.ends_with(target.expecting(None).address()));
         }
     }
 

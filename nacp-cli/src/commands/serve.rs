@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use clap::Args;
 use nacp::proto::AppId;
-use nacp::{Cause, Certificates, LinkChange, LinkWatch, NApp};
+use nacp::{Allowed, Cause, Certificates, Grants, LinkChange, LinkWatch, NApp};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::client::target::Place;
@@ -100,6 +100,10 @@ pub(crate) struct ServeArgs {
     #[arg(long, hide_short_help = true)]
     pub(crate) gateway: bool,
 
+    /// Show each client only its own jobs and keys; needs client certificates
+    #[arg(long, hide_short_help = true, conflicts_with = "gateway")]
+    pub(crate) isolate_users: bool,
+
     /// Delay every response
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) latency: Option<Duration>,
@@ -127,6 +131,13 @@ pub(crate) async fn run(
     let mut builder = args.lifecycle.apply_to(builder.origins(args.origins));
     if args.gateway {
         builder = builder.gateway();
+    }
+    if args.isolate_users {
+        if !is_closed {
+            return Err(Failure::usage("--isolate-users needs tls:// with --keys or --ca").into());
+        }
+        let users = Allowed::default().call("*").run("*").hear("clock:tick");
+        builder = builder.isolate_users().rights(Grants::new(users));
     }
     #[cfg(not(feature = "server"))]
     if args.store.is_some() {

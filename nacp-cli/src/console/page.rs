@@ -109,7 +109,7 @@ impl Page {
 
     fn about(&self) -> Answer {
         let about = About {
-            target: self.target.to_string(),
+            target: self.target.redacted().to_string(),
             app: self.target.app().map(|app| app.as_str()),
             own: self.plan.is_named.then_some(self.plan.own.as_str()),
             auth: self.plan.auth.as_ref().map(|secret| secret.reveal()),

@@ -163,3 +163,48 @@ fn a_target_that_is_dialled_without_its_tls_is_told_with_it() {
     );
     assert!(reset.ends_with(&hint), "{reset}");
 }
+
+#[test]
+fn a_server_that_isolates_its_users_gives_each_its_own_keys() {
+    let keys = Keys::new("isolated", &["worker", "ann", "bob"]);
+    let served = Served::start_with(&[
+        "tls://127.0.0.1:0",
+        "--as",
+        "worker",
+        "--keys",
+        keys.dir(),
+        "--isolate-users",
+    ]);
+    // A shared key with another argument would be refused.
+    for (name, argument) in [
+        ("ann", r#"{"from":1,"ms":0}"#),
+        ("bob", r#"{"from":2,"ms":0}"#),
+    ] {
+        let own = ["-t", &served.target, "--as", name, "--keys", keys.dir()];
+        told(
+            &[&["call", "countdown", argument, "--job-key", "k"], &own[..]].concat(),
+            0,
+        );
+    }
+    assert!(told(&["serve", "127.0.0.1:0", "--isolate-users"], 2).contains("needs tls://"));
+}
+
+#[test]
+fn no_output_shows_the_query_of_a_target() {
+    let served = Served::start_with(&["ws://127.0.0.1:0"]);
+    let target = format!("{}/path?token=sesame", served.target.trim_end_matches('/'));
+    for target in [target.replace("ws://", "wss://"), target] {
+        for command in [
+            &["probe"][..],
+            &["probe", "--json"],
+            &["check", "--json"],
+            &["ls", "-v"],
+        ] {
+            let ran = run(&[command, &["-t", &target]].concat());
+            assert!(
+                ran.code != 2 && !format!("{}{}", ran.stdout, ran.stderr).contains("sesame"),
+                "{ran:?}"
+            );
+        }
+    }
+}

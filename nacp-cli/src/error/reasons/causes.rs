@@ -86,4 +86,11 @@ pub(super) const CAUSES: &[Known] = &[
         heals: "A new session starts immediately.",
         advice: "repeat the calls that the new user wants; give each user an app id of their own",
     },
+    Known {
+        word: "reauthenticating",
+        met: Met::Link,
+        meaning: "The app closed its connection to present a new credential, as after a login.",
+        heals: "It redials immediately, and resumes if its user is the same.",
+        advice: "if the link stays offline, check that the new credential is valid",
+    },
 ];

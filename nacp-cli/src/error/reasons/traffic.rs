@@ -150,6 +150,13 @@ pub(super) const TRAFFIC: &[Known] = &[
         advice: "respond to each request only once",
     },
     Known {
+        word: "user-changed",
+        met: Met::Send,
+        meaning: "The server has admitted this app as another user, so the previous user's link and requests have ended.",
+        heals: "No. New requests run as the new user.",
+        advice: "log in as the previous user to find its keyed jobs",
+    },
+    Known {
         word: "abort-pending",
         met: Met::Send,
         meaning: "A dispatcher's abort has not reached a worker that may still run the job.",
