@@ -159,5 +159,6 @@ fn of_command(command: &Command, typed: &mut TypedOptions) {
     }
 }
 
-#[cfg(all(test, feature = "default"))]
+#[cfg(test)]
+#[cfg(feature = "default")]
 mod tests;

@@ -280,7 +280,8 @@ async fn a_probe_that_runs_out_of_time_does_not_blame_an_app_that_answers() {
 /// Relays one connection, and delays what the app sends.
 async fn relay_slowly(listener: TcpListener, app: SocketAddr) -> std::io::Result<()> {
     let (mut front, mut back) = (listener.accept().await?.0, TcpStream::connect(app).await?);
-    front.set_nodelay(true).and(back.set_nodelay(true))?;
+    front.set_nodelay(true)?;
+    back.set_nodelay(true)?;
     let (mut up, mut down) = (vec![0; 4096], vec![0; 4096]);
     loop {
         tokio::select! {
