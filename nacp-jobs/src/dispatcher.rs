@@ -144,9 +144,10 @@ impl DispatcherInputs for Dispatcher {
     fn submit(
         &mut self,
         parts: &mut Parts<'_>,
-        submission: Submission,
+        mut submission: Submission,
         placement: Placement,
     ) -> CallId {
+        let avoided = std::mem::take(&mut submission.avoided);
         let cx = &mut parts.with(&mut self.superseded, &self.config);
         let request = &submission.request;
         let (kind, name, key) = (request.kind, request.target.clone(), request.key.clone());
@@ -167,6 +168,7 @@ impl DispatcherInputs for Dispatcher {
         );
         group.submit(cx, call, key, login, placement);
         self.by_call.insert(call, id);
+        avoided.iter().for_each(|app| group.avoid(call, app));
         self.due.insert(id);
         call
     }

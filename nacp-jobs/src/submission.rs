@@ -26,6 +26,8 @@ pub struct Submission {
     pub skips_repeats: bool,
     /// The app or name prefix to which the dispatcher is confined.
     pub among: Option<AppId>,
+    /// The apps that the dispatcher chooses for work without a key only if no other is free, and then in this order.
+    pub avoided: Vec<AppId>,
     /// How a hub schedules the job. With any, a peer that is not a hub refuses it.
     pub options: Option<Box<JobOptions>>,
     /// Whether [`poll_started`](crate::Endpoint::poll_started) waits for the handler itself, and not only for its slot.
@@ -48,6 +50,7 @@ impl Submission {
             max_away: None,
             skips_repeats: false,
             among: None,
+            avoided: Vec::new(),
             options: None,
             awaits_start: false,
             aborts_on_drop: false,

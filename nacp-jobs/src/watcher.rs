@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use nacp_proto::AppId;
+
 use crate::decision::{Cause, Decision, Ending, Intent, Kind, Repeat, Routing, decide};
 use crate::effect::Outcome;
 use crate::io::{after, backoff};
@@ -16,6 +18,9 @@ const STALE_HEADERS: Duration = Duration::from_secs(1);
 /// A wait that slow headers or a slow link cannot explain. It earns a new attempt even directly after another.
 const OUTAGE: Duration = Duration::from_secs(15);
 
+/// How many failing servers a watch remembers.
+const MAX_AVOIDED: usize = 64;
+
 /// The client's side of one watch. It performs no I/O and reads no clock.
 ///
 /// Each *attempt* is a job with streams and without a time limit. The driver submits it, reads all its items, and reports here
@@ -24,6 +29,7 @@ const OUTAGE: Duration = Duration::from_secs(15);
 pub struct Watcher {
     attempt: Attempt,
     failures: u32,
+    avoided: Vec<AppId>,
     intent: Intent,
     renews_headers: bool,
     /// Whether the last attempt was repeated only for new headers.
@@ -57,6 +63,7 @@ impl Watcher {
         Self {
             attempt: Attempt::new(now),
             failures: 0,
+            avoided: Vec::new(),
             intent: Intent::new(Kind::Watch, Routing::Named, Repeat::Idempotent),
             renews_headers: false,
             has_renewed: false,
@@ -99,6 +106,24 @@ impl Watcher {
         if !self.keeps_trying() {
             self.intent.kind = Kind::EstablishedWatch;
         }
+    }
+
+    /// Reports at which server a dispatched attempt has ended, before [`handle_finished`](Self::handle_finished).
+    pub fn handle_server(&mut self, server: AppId) {
+        if self.attempt.has_value {
+            return self.avoided.clear();
+        }
+        self.avoided.retain(|it| *it != server);
+        if self.avoided.len() == MAX_AVOIDED {
+            self.avoided.remove(0);
+        }
+        self.avoided.push(server);
+    }
+
+    /// Returns the next attempt's [`Submission::avoided`](crate::Submission::avoided). A server that fails every watch has the
+    /// lowest load, and would otherwise get every attempt.
+    pub fn avoided(&self) -> &[AppId] {
+        &self.avoided
     }
 
     /// Reports how the attempt has ended. Returns when the next one begins, or `None` if the watch ends with this outcome.

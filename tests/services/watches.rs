@@ -308,6 +308,33 @@ async fn a_watch_that_keeps_trying_outlasts_refusals_but_not_a_permanent_error()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_watch_of_any_server_tries_each_in_turn_whatever_their_load() {
+    let site = Site::new();
+    let broken = Site {
+        level: watch::Sender::new(13),
+        ..site.clone()
+    };
+    let _healthy = site.serve("c").await;
+    let app = site.dial("client", &["a", "b", "c"]).await;
+    let client = FeedClient::any(&app);
+    let mut first = client.level();
+    assert_eq!(first.recv().await, Ok(0));
+    let _broken = (broken.serve("a").await, broken.serve("b").await);
+    sleep(secs(10)).await;
+    // Two delays take at most 300 ms, and three at least 350 ms.
+    let mut second = client.level().keep_trying().timeout(ms(340));
+    assert_eq!(second.recv().await, Ok(0));
+
+    site.level.send_replace(13);
+    let mut third = client.level().keep_trying();
+    assert_eq!(third.latest(), None);
+    sleep(secs(60)).await;
+    site.level.send_replace(1);
+    sleep(secs(15)).await;
+    assert_eq!(soon(third.recv()).await, Some(Ok(1)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timeout_before_the_first_value_says_why() {
     let (site, server, _, client) = feed().await;
     let client = client.with_timeout(secs(1));

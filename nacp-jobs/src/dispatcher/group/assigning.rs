@@ -12,6 +12,12 @@ use crate::ids::CallId;
 use crate::io::{Timer, backoff};
 
 impl Group {
+    pub(in crate::dispatcher) fn avoid(&mut self, id: CallId, app: &AppId) {
+        if let Some(task) = self.tasks.get_mut(&id).filter(|it| it.key.is_none()) {
+            task.attempts.add(app, Attempt::Avoided);
+        }
+    }
+
     pub(super) fn next_join(&self) -> Option<(CallId, AppId)> {
         self.joining.first()?;
         let mut ready = self.workers.iter().filter(|(_, worker)| {
@@ -44,6 +50,7 @@ impl Group {
                 *id,
                 task.attempts.has(app, Attempt::Declined),
                 worker.is_full(),
+                task.attempts.position(app, Attempt::Avoided),
                 worker.load,
                 worker.last_used,
                 // Two dispatchers with one key had better agree.

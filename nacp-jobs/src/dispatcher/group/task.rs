@@ -71,6 +71,8 @@ pub(super) enum Attempt {
     LeftBehind,
     /// The job has expired there, so the task must not follow other calls with its key back.
     Expired,
+    /// The submission avoids this worker, where an earlier one has failed.
+    Avoided,
 }
 
 /// The earlier attempts that still affect a task, each with the refusal that the task may fail with.
@@ -79,9 +81,14 @@ pub(super) struct Attempts(Vec<(AppId, Attempt, Option<Box<Answer>>)>);
 
 impl Attempts {
     pub(super) fn has(&self, worker: &AppId, attempt: Attempt) -> bool {
+        self.position(worker, attempt).is_some()
+    }
+
+    /// A later attempt has a greater position.
+    pub(super) fn position(&self, worker: &AppId, attempt: Attempt) -> Option<usize> {
         self.0
             .iter()
-            .any(|(app, found, _)| *found == attempt && app == worker)
+            .position(|(app, found, _)| *found == attempt && app == worker)
     }
 
     pub(super) fn add(&mut self, worker: &AppId, attempt: Attempt) {

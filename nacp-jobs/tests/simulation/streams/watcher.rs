@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use nacp_jobs::{Effect, Failure, JobState, Outcome, Watcher};
 use nacp_link::{ANSWER_LOST, Answer, Undelivered};
-use nacp_proto::Payload;
+use nacp_proto::{AppId, Payload};
 
 use super::hand::{Job, connect};
 
@@ -180,6 +180,20 @@ fn one_that_keeps_trying_reopens_after_every_error_that_is_not_permanent() {
         watch.watcher.keep_trying();
         assert_eq!(watch.finish(&outcome), delay, "{outcome:?}");
     }
+}
+
+#[test]
+fn it_avoids_the_last_64_servers_that_have_failed_since_a_value() {
+    let server = |n| AppId::new(format!("s{n}")).unwrap();
+    let mut watcher = Watch::new(0).watcher;
+    for n in (0..70).chain([8]) {
+        watcher.handle_server(server(n));
+    }
+    let expected = (6..8).chain(9..70).chain([8]).map(server);
+    assert_eq!(watcher.avoided(), Vec::from_iter(expected));
+    watcher.handle_value();
+    watcher.handle_server(server(0));
+    assert!(watcher.avoided().is_empty());
 }
 
 #[test]

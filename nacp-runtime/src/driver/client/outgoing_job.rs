@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_jobs::{JobOptions, Submission, is_key};
-use nacp_proto::{Payload, RequestKind, Text};
+use nacp_proto::{AppId, Payload, RequestKind, Text};
 
 use super::outgoing::{Outgoing, unsupported};
 use crate::budget::cooperate_on_error;
@@ -42,6 +42,7 @@ pub struct OutgoingJob {
     /// Whether dropping the handle aborts a job without a key.
     pub aborts_on_drop: bool,
     pub(super) awaits_start: bool,
+    pub(super) avoided: Vec<AppId>,
 }
 
 impl OutgoingJob {
@@ -120,6 +121,7 @@ impl OutgoingJob {
         submission.skips_repeats = self.skips_repeats;
         submission.aborts_on_drop = self.aborts_on_drop;
         submission.awaits_start = self.awaits_start;
+        submission.avoided = std::mem::take(&mut self.avoided);
         submission.options = self.options.take();
         Ok(submission)
     }
@@ -159,6 +161,7 @@ impl From<Outgoing> for OutgoingJob {
             options: None,
             aborts_on_drop: false,
             awaits_start: false,
+            avoided: Vec::new(),
         }
     }
 }

@@ -108,6 +108,7 @@ impl Follower {
     /// Reads one stream to its end. It fails if the request cannot be submitted.
     async fn attempt(&mut self) -> Result<StreamFailure, RequestError> {
         let mut job = Box::new(self.job.clone());
+        job.avoided = self.watcher.avoided().to_vec();
         let call = Arc::new(
             Box::pin(job.submit(OutgoingJob::take_with_streams))
                 .await?
@@ -120,7 +121,7 @@ impl Follower {
         let _abort = AbortOnDrop(&call);
         let mut state = call.status().state;
         self.watcher.handle_state(now(), state);
-        loop {
+        let failure = loop {
             tokio::select! {
                 biased;
                 status = call.wait_for(move |it| it.state != state), if state != JobState::Ended => {
@@ -130,11 +131,17 @@ impl Follower {
                 }
                 item = poll_fn(|cx| reader.poll_next(cx)) => match item {
                     Some(Ok(item)) => self.handle_item(&item),
-                    Some(Err(failure)) => return Ok(failure),
-                    None => return Ok(StreamFailure::Closed),
+                    Some(Err(failure)) => break failure,
+                    None => break StreamFailure::Closed,
                 },
             }
+        };
+        if self.job.outgoing.destination().is_none()
+            && let Some((server, _)) = call.status().request
+        {
+            self.watcher.handle_server(server);
         }
+        Ok(failure)
     }
 
     fn handle_item(&mut self, item: &Payload) {
