@@ -335,6 +335,20 @@ async fn a_watch_of_any_server_tries_each_in_turn_whatever_their_load() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn keep_trying_applies_to_an_open_watch_and_to_its_clones() {
+    let (site, server, _, client) = feed().await;
+    let mut level = client.level();
+    assert_eq!(level.recv().await, Ok(0));
+    let _clone = level.clone().keep_trying();
+    server.terminate().await;
+    site.level.send_replace(13);
+    let _successor = site.serve("server").await;
+    sleep(secs(60)).await;
+    site.level.send_replace(1);
+    assert_eq!(level.recv().await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timeout_before_the_first_value_says_why() {
     let (site, server, _, client) = feed().await;
     let client = client.with_timeout(secs(1));

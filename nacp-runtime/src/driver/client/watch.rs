@@ -1,5 +1,6 @@
 mod follower;
 mod slot;
+mod warnings;
 
 use std::fmt;
 use std::future::poll_fn;
@@ -23,7 +24,8 @@ use slot::Reader;
 /// deploy.
 ///
 /// It opens at the first call of [`recv`](Self::recv), [`latest`](Self::latest) or [`is_connected`](Self::is_connected), or at its
-/// first poll; an option that is set later has no effect. From then on a task keeps it current, whether or not it is read.
+/// first poll; an option that is set later has no effect, except [`keep_trying`](Self::keep_trying). From then on a task keeps it
+/// current, whether or not it is read.
 ///
 /// Clones share one stream, with the options of the first that is used. Each begins with the latest value. Dropping the last ends the
 /// watch at both sides.
@@ -32,7 +34,6 @@ use slot::Reader;
 #[must_use = "a watch does nothing until it is first used"]
 pub struct Watch<T, E = HandlerError> {
     job: OutgoingJob,
-    keeps_trying: bool,
     reader: Reader<T>,
     task: Arc<OnceLock<AbortOnDropHandle<()>>>,
     has_yielded: bool,
@@ -50,11 +51,13 @@ impl<T, E> Watch<T, E> {
     /// Reopens the watch after any error of the server, with the usual backoff of up to 5 s: a refused token, a failure of the
     /// method, or an abort. Use it in a program that runs unattended, as on a device.
     ///
-    /// [`recv`](Self::recv) does not return such an error. The first of a series is logged as a warning. An error that is
+    /// [`recv`](Self::recv) does not return such an error. A warning is logged when the cause changes. An error that is
     /// [permanent](HandlerError::permanent) still ends the watch, as does its [`timeout`](Self::timeout).
+    ///
+    /// It applies to all clones, and also to a watch that is already open. It does not revive one that has ended.
     #[doc(alias("forever", "retry"))]
-    pub const fn keep_trying(mut self) -> Self {
-        self.keeps_trying = true;
+    pub fn keep_trying(self) -> Self {
+        self.reader.keep_trying();
         self
     }
 
@@ -65,7 +68,6 @@ impl<T, E> From<Outgoing> for Watch<T, E> {
     fn from(outgoing: Outgoing) -> Self {
         Self {
             job: outgoing.into(),
-            keeps_trying: false,
             reader: Reader::new(),
             task: Arc::default(),
             has_yielded: false,
@@ -102,9 +104,8 @@ impl<T: DeserializeOwned + Clone + Send + 'static, E: ServiceError> Watch<T, E> 
     }
 
     fn open(&self) -> &Reader<T> {
-        self.task.get_or_init(|| {
-            follower::spawn(self.job.clone(), self.keeps_trying, self.reader.slot())
-        });
+        self.task
+            .get_or_init(|| follower::spawn(self.job.clone(), self.reader.slot()));
         &self.reader
     }
 
@@ -130,7 +131,6 @@ impl<T, E> Clone for Watch<T, E> {
     fn clone(&self) -> Self {
         Self {
             job: self.job.clone(),
-            keeps_trying: self.keeps_trying,
             reader: self.reader.clone(),
             task: Arc::clone(&self.task),
             has_yielded: false,

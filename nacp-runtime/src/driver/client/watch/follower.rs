@@ -10,15 +10,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::slot::AnySlot;
+use super::warnings::Warnings;
 use crate::clock::{now, sleep_until};
 use crate::driver::client::outgoing_job::OutgoingJob;
 use crate::{Call, RequestError, StreamError};
 
-pub(super) fn spawn(
-    mut job: OutgoingJob,
-    keeps_trying: bool,
-    slot: Arc<dyn AnySlot>,
-) -> AbortOnDropHandle<()> {
+pub(super) fn spawn(mut job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDropHandle<()> {
     let driver = Arc::clone(job.outgoing.route.driver());
     let disowned = match job.outgoing.destination() {
         Some(app) => driver.lock().pending.watched.add(app),
@@ -31,12 +28,9 @@ pub(super) fn spawn(
     if job.outgoing.has_header_function() {
         watcher.renew_headers();
     }
-    if keeps_trying {
-        watcher.keep_trying();
-    }
     let follower = Follower {
         job,
-        has_warned: false,
+        warnings: Warnings::default(),
         slot,
         watcher,
         opened: CancellationToken::new(),
@@ -48,8 +42,7 @@ pub(super) fn spawn(
 
 struct Follower {
     job: OutgoingJob,
-    /// Whether an error of the server has been logged as a warning since the last value.
-    has_warned: bool,
+    warnings: Warnings,
     slot: Arc<dyn AnySlot>,
     watcher: Watcher,
     /// Cancelled by the first value.
@@ -78,7 +71,11 @@ impl Follower {
 
     async fn follow(&mut self) -> StreamError {
         loop {
-            let (error, next) = match self.attempt().await {
+            let ended = self.attempt().await;
+            if self.slot.keeps_trying() {
+                self.watcher.keep_trying();
+            }
+            let (error, next) = match ended {
                 Ok(StreamFailure::Job(outcome)) => {
                     let next = self.watcher.handle_finished(now(), &outcome);
                     (StreamError::of(StreamFailure::Job(outcome)), next)
@@ -147,7 +144,7 @@ impl Follower {
     fn handle_item(&mut self, item: &Payload) {
         self.watcher.handle_value();
         self.opened.cancel();
-        self.has_warned = false;
+        self.warnings = Warnings::default();
         if !self.slot.put(item, self.watcher.is_connected()) {
             tracing::warn!(
                 watch = self.job.outgoing.name(),
@@ -182,17 +179,18 @@ impl Follower {
         let watch = self.job.outgoing.name();
         match (error, reopens) {
             (StreamError::Job(RequestError::HeaderFunction(_)), _)
-                if matches!(self.last_error, Some(RequestError::HeaderFunction(_))) => {}
+                if !self
+                    .warnings
+                    .admit(now(), "the header function failed".into()) => {}
             // Its text may quote a secret.
             (StreamError::Job(RequestError::HeaderFunction(_)), _) => {
                 tracing::warn!(watch, "cannot open a watch: the header function failed")
             }
             (StreamError::Job(failure), true)
                 if self.watcher.keeps_trying()
-                    && !self.has_warned
-                    && failure.rejection().is_some_and(|it| !it.is_unavailable()) =>
+                    && failure.rejection().is_some_and(|it| !it.is_unavailable())
+                    && self.warnings.admit(now(), failure.to_string()) =>
             {
-                self.has_warned = true;
                 tracing::warn!(watch, %error, "a watch has failed, and keeps trying")
             }
             (_, true) => tracing::debug!(watch, %error, "reopening a watch"),

@@ -26,6 +26,7 @@ struct Slot<T> {
     decode_error: Option<StreamError>,
     items: u64,
     is_connected: bool,
+    keeps_trying: bool,
     end: Option<StreamError>,
     wakers: SlotMap<DefaultKey, Option<Waker>>,
 }
@@ -37,10 +38,15 @@ impl<T> Reader<T> {
             decode_error: None,
             items: 0,
             is_connected: false,
+            keeps_trying: false,
             end: None,
             wakers: SlotMap::with_capacity(1),
         };
         Self::of(Arc::new(Mutex::new(slot)))
+    }
+
+    pub(super) fn keep_trying(&self) {
+        self.slot.lock().keeps_trying = true;
     }
 
     fn of(slot: Arc<Mutex<Slot<T>>>) -> Self {
@@ -106,6 +112,8 @@ pub(super) trait AnySlot: Send + Sync {
 
     fn set_connected(&self, is_connected: bool);
 
+    fn keeps_trying(&self) -> bool;
+
     /// The first end counts.
     fn end(&self, error: StreamError);
 }
@@ -123,6 +131,10 @@ impl<T: DeserializeOwned + Send + 'static> AnySlot for Mutex<Slot<T>> {
 
     fn set_connected(&self, is_connected: bool) {
         self.lock().is_connected = is_connected;
+    }
+
+    fn keeps_trying(&self) -> bool {
+        self.lock().keeps_trying
     }
 
     fn end(&self, error: StreamError) {
