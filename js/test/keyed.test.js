@@ -73,6 +73,19 @@ test("a submission never starts a job twice, even after its outcome has expired"
   assert.equal(await submit("retry", { id: "first", retry: 1 }), "start");
 });
 
+for (const [delay, kind] of [[0, "aborted"], [600_000, "expired"]]) {
+  test(`a first request that arrives ${delay} ms after its abort ends as ${kind}`, async (t) => {
+    const advance = virtualTime(t);
+    const { submit, wire, runs } = await worker(t, "unknown");
+    assert.equal(await submit("abort", { id: "first" }), "aborted");
+    await advance(delay);
+    request(wire, "film", 1, { ...KEYED, id: "first" });
+    assert.equal(runs.length, 0);
+    assert.equal((await responseTo(wire, "first")).payload.kind, kind);
+    assert.equal(await submit("unmarked"), "start");
+  });
+}
+
 test("a failure is reported as a warning, and can be read repeatedly", async (t) => {
   const { submit, warnings } = await worker(t, "reported");
   assert.deepEqual([await submit("watch"), await submit("watch")], ["broken", "broken"]);

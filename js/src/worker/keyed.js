@@ -116,7 +116,8 @@ export class KeyedJobs {
     const { name, key, mode, submission } = request;
     const job = this.get(name, key);
     const decision = lookUp(job, request);
-    if (decision === "start" && mode !== "unmarked") {
+    // Behind a gateway, even the first request of a submission can arrive after a later one.
+    if (decision === "start") {
       if (job?.submissions.has(submission)) return "outcome";
       if (this.#discarded.has(`${submission}\n${idOf(name, key)}`)) return "expired";
     }
