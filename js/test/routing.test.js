@@ -688,6 +688,32 @@ for (const [rule, responses, expected] of [
   });
 }
 
+test("9.2.13: the introduction after a timeout omits cancelled requests, and stays small", async (t) => {
+  let now = 0;
+  t.mock.method(Date, "now", () => now);
+  const { wire, reach, advance } = await setUp(t);
+  const [link, controller] = [await reach(), new AbortController()];
+  assert.equal(introductions(wire)[0].payload.since, undefined);
+  for (now of range(40)) watch(link.request("work", 0, { signal: [0, 2].includes(now) ? controller.signal : undefined }));
+  const ids = requestsTo(wire, "work").map(({ id }) => id);
+  controller.abort();
+  await advance(10_001);
+  const { since, open, until } = introductions(wire).at(-1).payload;
+  assert.deepEqual({ since, open, until }, { since: 1, open: [ids[1], ...ids.slice(3, 31)], until: 31 });
+});
+
+for (const [session, expected] of [["1", [1, 3]], ["2", [0, 1, 2, 3]]]) {
+  test(`9.2.13: after an introduction of session ${session}, session 1 starts the requests ${expected}`, async (t) => {
+    const { wire, reach, handled } = await setUp(t);
+    await reach();
+    await currentRequests(wire, { ...LISTED, ...native(session) });
+    if (session === "2") await reach();
+    for (const n of range(4)) wire.say("request", { id: `${n}`, t: n, meta: { kind: "ability", target: "note" }, payload: n });
+    await settled();
+    assert.deepEqual(handled, expected);
+  });
+}
+
 for (const [what, end] of [
   ["link", (link) => link.drop("peer-gone")],
   ["session", (link, reach) => (link.lose("disconnected"), reach(native("2")))],

@@ -15,7 +15,7 @@ const ID_BYTES = 40;
 const ENVELOPE = 768;
 
 /**
- * Adds the requests of an outbox to the payload of the response to an introduction.
+ * Adds the requests of an outbox to the payload of an introduction or its response.
  * @param {object} payload
  * @param {{ id: string, t: number }[]} requests Oldest first.
  * @param {number} now
@@ -27,7 +27,7 @@ export function describeRequests(payload, requests, now, maxBytes) {
   return count > 0 ? { ...dated, open: requests.slice(0, count).map(({ id }) => id), until: requests[count]?.t ?? now } : dated;
 }
 
-/** What the peer's responses to introductions have said. Each stays true for the rest of its session. */
+/** What the peer's introductions and its responses to ours have said. Each stays true for the rest of its session. */
 export class CurrentMessages {
   #since = -Infinity;
   #until = -Infinity;
@@ -42,12 +42,12 @@ export class CurrentMessages {
   }
 
   /**
-   * @param {string} id Of the response.
+   * @param {string | undefined} id Of a response. That of an introduction says nothing about tags.
    * @param {{ instance?: string, since?: unknown }} payload
    */
   read(id, payload) {
     const tag = payload.instance && tagOf(payload.instance);
-    this.#tag = tag && id.endsWith(tag) ? tag : undefined;
+    if (id !== undefined) this.#tag = tag && id.endsWith(tag) ? tag : undefined;
     if (Number.isFinite(payload.since)) this.#since = Math.max(this.#since, Number(payload.since));
     const listed = parseOpenRequests(payload);
     if (listed && listed.open.length <= MAX_OPEN && listed.until > this.#until) [this.#open, this.#until] = [listed.open, listed.until];

@@ -380,7 +380,7 @@ export class Link extends Queries {
   }
 
   /** For another session, the list omits the requests that will fail with this one, so that their late copies do not start. */
-  describeRequests(payload, maxBytes, peer) {
+  describeRequests(payload, maxBytes, peer = this.#theirs) {
     const requests = this.#sender.outbox.requests.filter(({ id }) => this.knows(peer) || !this.#calls.isSpent(id));
     return describeRequests(payload, requests, this.#napp.clock.now(), maxBytes);
   }

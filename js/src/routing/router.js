@@ -10,12 +10,14 @@ import { Introduction } from "./introduction.js";
 import { reserveLink } from "./registering.js";
 import { Relay, Uplink } from "./relay.js";
 import { Deadline } from "../base/timer.js";
-import { parseIntroduction } from "../wire/validation.js";
+import { isWithin, parseIntroduction } from "../wire/validation.js";
 
 /** @typedef {import("../link/link.js").Link} Link */
 /** @typedef {import("./introduction.js").Message} Message */
 
 const INTRODUCE = "NApp.introduce";
+/** Limits the list of requests in an introduction. It may wait for a policy, or reach a successor with a lower size limit. */
+const MAX_INTRODUCTION_BYTES = 2048;
 /** Message types that show that their sender believes it has a link to this app. */
 const OPENS_LINK = new Set(["request", "signal", "subscribe"]);
 
@@ -265,7 +267,8 @@ export class Router {
     /** @param {string} [whyNotOk] */
     const refuse = (whyNotOk) => this.#respond(uplink, from, { parentId: id, isOk: false, whyNotOk }, {});
     if (!peer) return refuse(refusal);
-    const accept = () => this.#accept(uplink, { id, from, t }, peer);
+    const kept = isWithin(payload, MAX_INTRODUCTION_BYTES) ? payload : {};
+    const accept = () => this.#accept(uplink, { id, from, t, payload: kept }, peer);
     const link = this.#napp.links.get(from);
     const isExpected = link && !this.#needsAdmission(link) && (this.wants(link) || this.#introductions.get(link)?.isUnanswered);
     if (!this.#napp.admit || isExpected) return accept();
@@ -342,10 +345,10 @@ export class Router {
   /**
    * An introduction may be stale, so it takes the link online only if it continues the known session, and no other has put that in doubt.
    * @param {Uplink} uplink
-   * @param {Pick<Message, "id" | "from" | "t">} message
+   * @param {Pick<Message, "id" | "from" | "t" | "payload">} message
    * @param {Record<string, unknown>} peer
    */
-  #accept(uplink, { id, from, t }, peer) {
+  #accept(uplink, { id, from, t, payload }, peer) {
     const link = this.#uplinks.get(uplink.gateway) === uplink ? this.#open(from) : undefined;
     if (!link || link.isLeaving) return;
     if (link.isDirect) return link.probe();
@@ -364,6 +367,7 @@ export class Router {
     if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
       introduction.finish();
+      link.readCurrent(undefined, payload);
       return link.reroute(new Relay(uplink), respond);
     }
     if (introduction.isUnanswered) introduction.retryBy = uplink;
@@ -498,12 +502,23 @@ export class Router {
     const next = uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
     const uplink = preferred ?? uplinks.find((other) => other === introduction.retryBy) ?? next;
     if (!uplink) return;
-    const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#napp.session(link));
+    const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#announcement(link, uplink));
     message.id = unqueuedId(message.id);
     introduction.sent(message.id, uplink);
     // The app ignores an introduction that is dated before another, and the wall clock can be set back.
     this.#introducedAt = Math.max(this.#introducedAt + 1, Date.now());
     this.#send(uplink, { ...message, t: this.#introducedAt });
+  }
+
+  /**
+   * An introduction that may resume a session describes the outbox, since the app then asks for no response of ours.
+   * @param {Link} link
+   * @param {Uplink} uplink
+   */
+  #announcement(link, uplink) {
+    const session = this.#napp.session(link);
+    if (link.state === "dropped" || !link.isNative) return session;
+    return link.describeRequests(session, Math.min(MAX_INTRODUCTION_BYTES, link.maxMessageBytes, uplink.gateway.maxMessageBytes));
   }
 
   /**

@@ -203,7 +203,7 @@ export function parseIntroduction(payload, maxDeclBytes) {
  * @param {unknown} value
  * @param {number} maxBytes
  */
-function isWithin(value, maxBytes) {
+export function isWithin(value, maxBytes) {
   try {
     return encode(value).length <= maxBytes;
   } catch {

@@ -147,7 +147,16 @@ class Host {
   /** Follows rule 9.2.13. A link goes online while the message that causes this is handled. */
   #trackListed({ state }) {
     if (state === "dropped") this.#listed = undefined;
-    if (state !== "online" || this.#app.lastDecoded.type !== "response") return;
+    if (state === "online" && this.#app.lastDecoded.type === "response") this.#readListed();
+  }
+
+  /** An introduction has resumed the session if the link has a route when it is answered. */
+  #trackResumption({ type, meta }) {
+    const last = this.#app.lastDecoded;
+    if (type === "response" && last?.meta?.target === "NApp.introduce" && meta.parentId === last.id && this.link?.channel) this.#readListed();
+  }
+
+  #readListed() {
     const { instance, link, open, until } = this.#app.lastDecoded.payload;
     const session = `${instance} ${link}`;
     if (session !== this.#listed?.session) this.#listed = { session, open: [], until: -Infinity };
@@ -158,7 +167,10 @@ class Host {
     const { limits, atMost, gateway } = world.plan;
     const app = (this.#app = new ObservedApp(name, { ...SETTINGS, limits: limits[name] }));
     app.open = (address, signal) => world.network.dial(this, address, signal);
-    app.onencode = (message) => world.observe(message);
+    app.onencode = (message) => {
+      world.observe(message);
+      this.#trackResumption(message);
+    };
     app.onwarning = ({ reason }) => world.log(`${name} warns: ${reason}`);
     app.onlink = (link) => {
       world.log(`${name} has ${link.app} ${link.state}`);

@@ -123,6 +123,13 @@ impl Session {
         self.current.as_deref()
     }
 
+    /// Reads an introduction that resumes this session.
+    pub(crate) fn read_requests(&mut self, introduction: &Payload) {
+        self.current
+            .get_or_insert_with(|| Box::new(CurrentMessages::ALL))
+            .read_requests(introduction);
+    }
+
     /// Reads the response to an introduction, and its id.
     pub(crate) fn read_current(&mut self, id: &MessageId, response: &Payload) {
         if let Some(instance) = self.native().map(|native| native.instance) {

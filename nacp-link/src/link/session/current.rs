@@ -17,7 +17,7 @@ const ID_BYTES: u64 = 40;
 /// The most that a received id takes, with the longest text.
 const ID_COST: u64 = (size_of::<MessageId>() + MessageId::MAX_BYTES) as u64;
 
-/// What the app's responses to our introductions have said. Each stays true for the rest of its session.
+/// What the app's introductions and its responses to ours have said. Each stays true for the rest of its session.
 #[derive(Debug)]
 pub(crate) struct CurrentMessages {
     since: f64,
@@ -46,9 +46,9 @@ impl CurrentMessages {
         tag: None,
     };
 
-    /// Adds the requests of an outbox to the response to an introduction, whose message may have `max_bytes`.
+    /// Adds the requests of an outbox to an introduction or its response, whose message may have `max_bytes`.
     pub(crate) fn describe<'a>(
-        response: &Payload,
+        payload: &Payload,
         requests: impl Iterator<Item = &'a Record>,
         now: f64,
         max_bytes: u64,
@@ -57,8 +57,8 @@ impl CurrentMessages {
             |request: Option<&Record>| request.map_or(Some(now), |it| out::read(&it.encoded)?.time);
         let mut requests = requests.peekable();
         let since = time_of(requests.peek().copied())?;
-        let response = extend(response, &Since { since })?;
-        let room = max_bytes.saturating_sub((response.len() + ENVELOPE) as u64);
+        let payload = extend(payload, &Since { since })?;
+        let room = max_bytes.saturating_sub((payload.len() + ENVELOPE) as u64);
         let count = (room / ID_BYTES).min(MAX_OPEN as u64) as usize;
         let open: Vec<_> = requests
             .by_ref()
@@ -66,18 +66,22 @@ impl CurrentMessages {
             .map(|it| it.id.clone())
             .collect();
         if open.is_empty() {
-            return Some(response);
+            return Some(payload);
         }
         let until = time_of(requests.next())?;
-        extend(&response, &Listed { until, open })
+        extend(&payload, &Listed { until, open })
     }
 
     pub(super) fn read(&mut self, instance: Instance, id: &MessageId, response: &Payload) {
         self.tag = Some(Tag::of(instance)).filter(|tag| tag.is_in(id));
-        if let Ok(Since { since }) = response.decode() {
+        self.read_requests(response);
+    }
+
+    pub(super) fn read_requests(&mut self, payload: &Payload) {
+        if let Ok(Since { since }) = payload.decode() {
             self.since = self.since.max(since);
         }
-        if let Ok(listed) = response.decode::<Listed>()
+        if let Ok(listed) = payload.decode::<Listed>()
             && listed.open.len() <= MAX_OPEN
             && self
                 .listed

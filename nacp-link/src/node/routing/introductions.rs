@@ -10,6 +10,9 @@ use crate::out::{NO_PLACE, is_aside};
 /// The ability by which apps behind a gateway introduce themselves.
 pub(crate) const INTRODUCE: &str = "NApp.introduce";
 
+/// Limits the list of requests in an introduction. It may wait for a policy, or reach a successor with a lower size limit.
+const MAX_INTRODUCTION_BYTES: u64 = 2048;
+
 /// An introduction that a gateway has relayed to us.
 #[derive(Debug, Clone)]
 pub(crate) struct Introduced {
@@ -20,6 +23,8 @@ pub(crate) struct Introduced {
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
     user_tag: Option<UserTag>,
+    /// A copy, which does not keep the receive buffer alive. `None` if it is too large.
+    payload: Option<Payload>,
 }
 
 /// A process behind a gateway.
@@ -43,6 +48,7 @@ impl Node {
         };
         let (app, id) = (link.app().clone(), link.session().id());
         let payload = self.with_user_tag(key, self.native(id).to_payload());
+        let payload = self.with_requests(key, by, &payload).unwrap_or(payload);
         let route = self.links.own_peer(by);
         let Some(peer) = route.and_then(|route| self.peers.get_mut(route)) else {
             return;
@@ -64,6 +70,16 @@ impl Node {
         if let Some(gateway) = unanswered {
             self.challenge(gateway);
         }
+    }
+
+    /// Describes the outbox in an introduction that may resume a session, since the app then asks for no response of ours.
+    fn with_requests(&self, key: LinkKey, by: LinkKey, payload: &Payload) -> Option<Payload> {
+        let link = self.links.get(key)?;
+        let max_bytes = MAX_INTRODUCTION_BYTES
+            .min(link.session().native()?.max_message_bytes)
+            .min(self.links.get(by)?.max_message_bytes());
+        let requests = link.outbound().requests();
+        CurrentMessages::describe(payload, requests, self.out.unix_ms(), max_bytes)
     }
 
     /// Tries the gateway through which an offline app has just reached us.
@@ -159,6 +175,10 @@ impl Node {
         }
         if resumes {
             self.apply_terms(key, terms);
+            if let Some((link, payload)) = self.links.get_mut(key).zip(introduced.payload.as_ref())
+            {
+                link.session_mut().read_requests(payload);
+            }
             self.come_online_by(key, *gateway, Some(true));
         } else {
             self.introduce_in_return(key, *gateway);
@@ -396,6 +416,9 @@ impl Introduced {
             peer,
             native,
             user_tag: UserTag::read(payload),
+            payload: Some(payload.as_cbor())
+                .filter(|it| it.len() as u64 <= MAX_INTRODUCTION_BYTES)
+                .and_then(|it| Payload::from_cbor(it.to_vec()).ok()),
             stamp: Stamp {
                 by: native.instance,
                 at: message.time,

@@ -37,8 +37,12 @@ fn introduce(world: &mut World, z: &Hand) -> Value {
         request("NApp.introduce", z.native.unwrap().to_payload()),
     );
     world.run();
-    let response = z.last(world, "answer introduce").body.payload().unwrap();
-    let ciborium::Value::Map(mut keys) = ciborium::from_reader(response.as_cbor()).unwrap() else {
+    keys_of(world, z, "answer introduce")
+}
+
+fn keys_of(world: &World, z: &Hand, line: &str) -> Value {
+    let payload = z.last(world, line).body.payload().unwrap();
+    let ciborium::Value::Map(mut keys) = ciborium::from_reader(payload.as_cbor()).unwrap() else {
         panic!("not a map");
     };
     keys.retain(|(key, _)| matches!(key.as_text(), Some("since" | "until" | "open")));
@@ -53,16 +57,20 @@ fn introduce(world: &mut World, z: &Hand) -> Value {
 
 /// Answers the node's introduction, with these additional keys.
 fn answer(world: &mut World, z: &Hand, keys: &Value) {
-    let (info, keys) = (z.info().to_introduction(), Payload::new(keys).unwrap());
-    let mut map = [info.as_cbor(), &keys.as_cbor()[1..]].concat();
-    map[0] += keys.as_cbor()[0] - 0xa0;
     let response = Response::ok(
         z.last_id(world, "introduce"),
-        Payload::from_cbor(map).unwrap(),
+        with_keys(&z.info().to_introduction(), keys),
     );
     z.say(world, Body::Response(response));
     world.run();
     assert_eq!(world.state(0, "z"), Some(LinkState::Online));
+}
+
+fn with_keys(info: &Payload, keys: &Value) -> Payload {
+    let keys = Payload::new(keys).unwrap();
+    let mut map = [info.as_cbor(), &keys.as_cbor()[1..]].concat();
+    map[0] += keys.as_cbor()[0] - 0xa0;
+    Payload::from_cbor(map).unwrap()
 }
 
 fn id_at(time: u64) -> MessageId {
@@ -175,6 +183,43 @@ fn only_requests_that_the_app_may_still_send_start() {
     ] {
         let (mut world, z) = online(&keys);
         assert_eq!(started(&mut world, &z), expected, "{keys}");
+    }
+}
+
+#[test]
+fn the_introduction_after_a_timeout_omits_cancelled_requests_and_stays_small() {
+    let (mut world, z) = online(&json!({}));
+    assert_eq!(keys_of(&world, &z, "introduce"), json!({}));
+    let ids = [(); 40].map(|()| send(&mut world));
+    let now = world.now();
+    for id in [&ids[0], &ids[2]] {
+        world.node(0).abandon(now, &z.app, id);
+    }
+    world.advance(secs(10));
+    let open = [&ids[1..2], &ids[3..30]].concat();
+    assert_eq!(
+        keys_of(&world, &z, "introduce"),
+        json!({"since": 2, "until": 31, "open": open})
+    );
+}
+
+#[test]
+fn only_an_introduction_that_resumes_the_session_excludes_requests() {
+    for (resumes, expected) in [(true, "245"), (false, "12345")] {
+        let (mut world, mut z) = online(&json!({}));
+        let known = z.native;
+        if !resumes {
+            z.restart();
+        }
+        let keys = json!({"since": 2, "until": 5, "open": [id_at(2), id_at(4)]});
+        let payload = with_keys(&z.native.unwrap().to_payload(), &keys);
+        z.say(&mut world, request("NApp.introduce", payload));
+        world.run();
+        z.native = known;
+        if !resumes {
+            answer(&mut world, &z, &json!({}));
+        }
+        assert_eq!(started(&mut world, &z), expected);
     }
 }
 
