@@ -168,7 +168,9 @@ impl DispatcherInputs for Dispatcher {
         );
         group.submit(cx, call, key, login, placement);
         self.by_call.insert(call, id);
-        avoided.iter().for_each(|app| group.avoid(call, app));
+        for app in &avoided {
+            group.avoid(call, app);
+        }
         self.due.insert(id);
         call
     }

@@ -81,11 +81,6 @@ impl Watcher {
         self.intent.kind = Kind::PersistentWatch;
     }
 
-    /// Returns whether [`keep_trying`](Self::keep_trying) has been called.
-    pub const fn keeps_trying(&self) -> bool {
-        matches!(self.intent.kind, Kind::PersistentWatch)
-    }
-
     /// Returns whether the present attempt has delivered a value, and its server is online and sending.
     pub fn is_connected(&self) -> bool {
         self.attempt.has_value && self.attempt.state == JobState::Runs
@@ -103,7 +98,7 @@ impl Watcher {
     /// Reports that an item has arrived.
     pub const fn handle_value(&mut self) {
         self.attempt.has_value = true;
-        if !self.keeps_trying() {
+        if matches!(self.intent.kind, Kind::Watch) {
             self.intent.kind = Kind::EstablishedWatch;
         }
     }

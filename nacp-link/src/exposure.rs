@@ -1,7 +1,5 @@
 //! Which events may be forwarded to remote subscribers (specification, sections 8 and 10).
 
-use crate::Config;
-
 /// Whether anything that a pattern matches may ever be forwarded.
 pub(crate) fn is_exposed(pattern: &str) -> bool {
     !is_internal(pattern) && (!is_of_request(pattern) || spells_out_id(pattern))
@@ -12,11 +10,9 @@ pub(crate) fn may_forward(pattern: &str, name: &str) -> bool {
     !is_internal(name) && (!is_of_request(name) || spells_out_id(pattern))
 }
 
-/// Whether `expose_internal_events` opens this name or pattern. Forwarding a report about a notify would cause the next one.
-pub(crate) fn is_opted_in(config: &Config, name: &str) -> bool {
-    config.legacy.exposes_internal_events
-        && is_internal(name)
-        && !matches!(name, "nacp:inbound:notify" | "nacp:outbound:notify")
+/// Whether `expose_internal_events` would open this name or pattern. Forwarding a report about a notify would cause the next one.
+pub(crate) fn may_opt_in(name: &str) -> bool {
+    is_internal(name) && !matches!(name, "nacp:inbound:notify" | "nacp:outbound:notify")
 }
 
 /// Events about this node's own traffic. For a pattern: one that matches nothing else.

@@ -70,6 +70,7 @@ fn link_options_match() {
         "legacy",
         "rights",
         "system_memory",
+        "user_hash",
     ];
     assert_eq!(table("Links"), fields(&config, &set_by_builder));
 }

@@ -119,6 +119,11 @@ impl Site {
         self.shared_server("server").isolate_users()
     }
 
+    async fn gateway(&self) -> NApp {
+        let gateway = self.app("gateway").gateway().listen("gateway");
+        gateway.start().await.unwrap()
+    }
+
     async fn unconnected(&self, name: &str, user: &'static str) -> Page {
         let (cookie, current) = watch::channel(user);
         let app = self

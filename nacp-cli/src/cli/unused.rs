@@ -7,7 +7,6 @@ use super::{Args, Command, Service};
 use crate::client::options::CONNECTION;
 use crate::client::target::Place;
 use crate::client::tls::TlsArgs;
-use crate::commands::check::CheckFormat;
 use crate::ui::output::Format;
 use crate::ui::typed_options::TypedOptions;
 
@@ -113,8 +112,7 @@ fn of_output(name: &str, command: &Command, args: &Args, typed: &mut TypedOption
     if typed.has("nagios") {
         typed.unused(FORMAT, "with --nagios");
     }
-    if matches!(command, Command::Check(args) if args.format.is_some_and(|it| it != CheckFormat::Json))
-    {
+    if matches!(command, Command::Check(args) if args.overrides_json()) {
         typed.unused(FORMAT, "with --format");
     }
     if matches!(command, Command::Sub(args) if args.format.is_some()) {

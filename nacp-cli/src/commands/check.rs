@@ -72,6 +72,12 @@ pub(crate) enum CheckFormat {
     Prometheus,
 }
 
+impl CheckArgs {
+    pub(crate) fn overrides_json(&self) -> bool {
+        self.format.is_some_and(|it| it != CheckFormat::Json)
+    }
+}
+
 pub(crate) async fn run(
     args: CheckArgs,
     output: &mut Output,

@@ -51,7 +51,14 @@ fn what_cannot_be_is_a_usage_error_in_both_forms() {
                 .as_str()
                 .is_some_and(|text| !text.is_empty())
         );
-        assert!(json.stderr.starts_with("error: "), "{args:?} {json:?}");
+        let mut lines = json
+            .stderr
+            .lines()
+            .skip_while(|line| line.starts_with("warning: --json has no effect"));
+        assert!(
+            lines.next().unwrap().starts_with("error: "),
+            "{args:?} {json:?}"
+        );
     }
 }
 

@@ -277,13 +277,7 @@ async fn a_login_stays_at_the_same_address() {
 #[tokio::test(start_paused = true)]
 async fn behind_a_gateway_a_new_user_at_each_admission_causes_no_loop() {
     let (site, admissions) = (Site::default(), Arc::new(AtomicU32::new(0)));
-    let _gateway = site
-        .app("gateway")
-        .gateway()
-        .listen("gateway")
-        .start()
-        .await
-        .unwrap();
+    let _gateway = site.gateway().await;
     let counter = Arc::clone(&admissions);
     let policy =
         move |_| ready(Admission::admit().principal(counter.fetch_add(1, SeqCst).to_string()));
@@ -316,13 +310,7 @@ async fn a_login_redials_an_app_that_has_refused_the_logout() {
 #[tokio::test(start_paused = true)]
 async fn a_gateway_does_not_change_the_user_at_a_server_that_is_dialled() {
     let site = Site::default();
-    let _gateway = site
-        .app("gateway")
-        .gateway()
-        .listen("gateway")
-        .start()
-        .await
-        .unwrap();
+    let _gateway = site.gateway().await;
     let server = site.server().start().await.unwrap();
     // At the gateway, this id stands for ann.
     let page = site.page("ann/1", "ann").await;

@@ -182,13 +182,7 @@ async fn first_stream_id(site: &Site, app: &NApp) -> u64 {
 
 async fn check_matrix(peer: &str) {
     let site = Site::default();
-    let _gateway = site
-        .app("gateway")
-        .gateway()
-        .listen("gateway")
-        .start()
-        .await
-        .unwrap();
+    let _gateway = site.gateway().await;
     let (started, mut calls) = mpsc::unbounded_channel();
     let level = site.level.clone();
     let wait = move |ctx: AbilityContext, (): ()| {

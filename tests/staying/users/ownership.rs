@@ -206,13 +206,7 @@ async fn a_user_that_has_taken_an_id_loses_it_when_the_server_dials_that_app() {
             .await
             .unwrap();
         bob.connect("server@server").await.unwrap();
-        let real = site
-            .app("gateway")
-            .gateway()
-            .listen("gateway")
-            .start()
-            .await
-            .unwrap();
+        let real = site.gateway().await;
         server.connect(target).await.unwrap();
         settle().await;
         let is_online = |it: &NApp| {

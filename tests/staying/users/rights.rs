@@ -95,13 +95,7 @@ async fn a_user_gets_no_work_without_a_right_to_offer() {
 #[tokio::test(start_paused = true)]
 async fn an_app_that_the_server_has_addressed_without_an_admission_can_only_respond() {
     let site = Site::default();
-    let _gateway = site
-        .app("gateway")
-        .gateway()
-        .listen("gateway")
-        .start()
-        .await
-        .unwrap();
+    let _gateway = site.gateway().await;
     let server = site.server().start().await.unwrap();
     let stranger = site.unconnected("nobody", "-").await;
     for app in [&server, &stranger.app] {

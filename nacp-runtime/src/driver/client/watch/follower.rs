@@ -187,7 +187,7 @@ impl Follower {
                 tracing::warn!(watch, "cannot open a watch: the header function failed")
             }
             (StreamError::Job(failure), true)
-                if self.watcher.keeps_trying()
+                if self.slot.keeps_trying()
                     && failure.rejection().is_some_and(|it| !it.is_unavailable())
                     && self.warnings.admit(now(), failure.to_string()) =>
             {
