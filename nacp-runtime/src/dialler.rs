@@ -86,6 +86,11 @@ impl Dialler {
         node.reauthenticate(now);
     }
 
+    /// Keeps a reauthentication from reviving a credential that a later `connect` replaces.
+    pub(crate) fn forget_refused(&mut self, app: &AppId) {
+        self.refused.remove(app);
+    }
+
     pub(crate) fn handle_refused(&mut self, app: &AppId) {
         self.refused.extend(self.reconnectors.remove_entry(app));
     }
@@ -162,7 +167,7 @@ impl Dialler {
     }
 
     pub(crate) fn stop(&mut self, app: &AppId) -> Option<Reconnector> {
-        self.refused.remove(app);
+        self.forget_refused(app);
         self.reconnectors.remove(app)
     }
 

@@ -127,15 +127,15 @@ pub(crate) async fn run(
 ) -> Result<(), Stop> {
     (args.tls).check_to_listen(&args.own, std::slice::from_ref(&args.listen))?;
     let (tls, is_closed) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
+    if args.isolate_users && !(is_closed && args.listen.is_encrypted()) {
+        return Err(Failure::usage("--isolate-users needs tls:// with --keys or --ca").into());
+    }
     let builder = NApp::builder(args.own).listen(args.listen).tls(tls);
     let mut builder = args.lifecycle.apply_to(builder.origins(args.origins));
     if args.gateway {
         builder = builder.gateway();
     }
     if args.isolate_users {
-        if !is_closed {
-            return Err(Failure::usage("--isolate-users needs tls:// with --keys or --ca").into());
-        }
         let users = Allowed::default().call("*").run("*").hear("clock:tick");
         builder = builder.isolate_users().rights(Grants::new(users));
     }

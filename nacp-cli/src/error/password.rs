@@ -1,4 +1,4 @@
-//! Keeps database passwords out of messages, wherever a connection string was typed.
+//! Keeps database passwords and the queries of URLs out of messages, wherever they were typed.
 
 use std::env;
 use std::ffi::OsString;
@@ -11,7 +11,7 @@ const MASK: &str = "<connection string>";
 
 const PASSWORD_KEYS: [&str; 2] = ["password", "pwd"];
 
-/// The connection strings among the arguments and this program's environment variables, longest first.
+/// The connection strings and URLs with a query among the arguments and this program's environment variables, longest first.
 static TYPED: LazyLock<Vec<String>> = LazyLock::new(|| {
     let text = |text: OsString| text.to_string_lossy().into_owned();
     let arguments = env::args_os().skip(1).map(text);
@@ -20,7 +20,7 @@ static TYPED: LazyLock<Vec<String>> = LazyLock::new(|| {
         .filter(|(name, _)| name.to_string_lossy().starts_with("NACP_"))
         .map(|(_, value)| text(value));
     let mut typed: Vec<_> = arguments.chain(variables).collect();
-    typed.retain(|text| may_have_password(text));
+    typed.retain(|text| may_have_password(text) || query_of(text).is_some());
     typed.sort_by_key(|text| std::cmp::Reverse(text.len()));
     typed
 });
@@ -34,11 +34,22 @@ fn without_option(argument: &str) -> &str {
     value.map_or(argument, |value| value.trim_start_matches('='))
 }
 
-/// Removes from a message the connection strings that this process was given.
+/// Removes from a message the connection strings and queries that this process was given.
 pub(crate) fn masked(message: String) -> String {
-    TYPED
-        .iter()
-        .fold(message, |message, typed| mask(&message, typed))
+    TYPED.iter().fold(message, |message, typed| {
+        let message = mask(&message, typed);
+        match query_of(typed) {
+            Some(query) => message.replace(query, ""),
+            None => message,
+        }
+    })
+}
+
+/// Returns the query, with its `?`, if the text is a target. A URL in a JSON argument is not one.
+fn query_of(text: &str) -> Option<&str> {
+    let (start, url) = text.split_once("://")?;
+    let query = url.get(url.find('?')?..)?;
+    (query.len() > 1 && !start.contains(['"', ' '])).then_some(query)
 }
 
 /// Removes one value from a message, as written or escaped, if it may have a password.

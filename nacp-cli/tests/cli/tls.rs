@@ -193,6 +193,7 @@ fn a_server_that_isolates_its_users_gives_each_its_own_keys() {
 fn no_output_shows_the_query_of_a_target() {
     let served = Served::start_with(&["ws://127.0.0.1:0"]);
     let target = format!("{}/path?token=sesame", served.target.trim_end_matches('/'));
+    assert!(!told(&["probe", "https://host/?token=sesame"], 2).contains("sesame"));
     for target in [target.replace("ws://", "wss://"), target] {
         for command in [
             &["probe"][..],

@@ -55,6 +55,9 @@ impl Driver {
         if self.options.exposes_auth {
             target = target.expose_http_headers();
         }
+        if let Some(app) = target.app() {
+            self.lock().dialler.forget_refused(app);
+        }
         let _connecting = Connecting::new(self);
         let (mut backoff, mut warnings) = (Backoff::new(Reconnect::default()), Warnings::default());
         let mut rests = Rests::default();
@@ -146,6 +149,7 @@ pub(super) fn handle_settled(
     wakes: &mut Wakes,
 ) {
     if let Settlement::Connected(app) = settlement {
+        state.dialler.forget_refused(app);
         if let Some(forever) = &attempt.forever {
             state.name_forever(now(), forever, app);
         }

@@ -339,3 +339,23 @@ async fn a_gateway_does_not_change_the_user_at_a_server_that_is_dialled() {
     assert_eq!(second.await.unwrap(), Ok(()));
     assert_eq!(site.posts(), ["user:bob first", "user:bob second"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_login_does_not_revive_a_credential_that_a_later_connect_has_replaced() {
+    let site = Site::default();
+    let _server = site.server().start().await.unwrap();
+    let page = site.unconnected("tab", "ann").await;
+    page.app.connect("server@server").await.unwrap();
+    page.log_in("nobody");
+    settle().await;
+    let as_bob = page
+        .app
+        .connect("server@server")
+        .auth(nacp::Payload::new("bob").unwrap());
+    as_bob.reconnect(nacp::Reconnect::OFF).await.unwrap();
+    page.log_in("ann");
+    assert_eq!(
+        post(&page, "bob's").await.unwrap(),
+        Err(RequestError::UnknownApp(id("server")))
+    );
+}

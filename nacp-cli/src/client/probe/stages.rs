@@ -136,7 +136,7 @@ impl<'a> Probe<'a> {
         let left = self
             .deadline
             .saturating_duration_since(self.step_began.get());
-        if left < limit - limit / 10 {
+        if left < limit / 2 {
             failure.message = format!(
                 "the probe used up its {limit:?}: the app answered every earlier step, which left {} ms for this one",
                 left.as_millis()

@@ -72,6 +72,10 @@ impl Node {
     pub(crate) fn confirm_login(&mut self, key: LinkKey) {
         if let Some(link) = self.links.get_mut(key) {
             self.logins.confirm(link.app());
+            if self.logins.is_superseded(Login::default()) {
+                // Since the first reauthentication, `bind_login` may have refused requests.
+                self.out.tell(Event::Room(link.app().clone()));
+            }
             link.set_login(self.logins.current());
         }
     }
