@@ -11,13 +11,17 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::support::Done;
 
-/// More than the 8 segments that the server may leave unacknowledged, so it must also read.
-const TOKENS: u32 = 30;
+/// More than the 16 segments that the server may leave unacknowledged, so it must also read. Half of those can be in use even so,
+/// since the connection's reader may have to wait for one computation of each handler.
+const TOKENS: u32 = 40;
 
 /// Signals to each handler that the client has its last token.
 type Receipts = Arc<[Mutex<mpsc::Receiver<()>>]>;
 
-/// Never waits asynchronously: in place of a computation, it blocks its thread until the token has arrived.
+/// Long enough for the runtime to give up on a blocked thread.
+const COMPUTATION: Duration = Duration::from_millis(15);
+
+/// Never waits asynchronously: it computes, and then blocks its thread until the token has arrived.
 async fn tokens(receipts: Receipts, _: JobContext, index: usize, mut output: Sender<u32>) -> Done {
     for token in 0..TOKENS {
         if token % 10 == 5 {
@@ -30,6 +34,7 @@ async fn tokens(receipts: Receipts, _: JobContext, index: usize, mut output: Sen
             // The next token ends a burst.
             continue;
         }
+        std::thread::sleep(COMPUTATION);
         let receipt = receipts[index]
             .lock()
             .unwrap()
@@ -56,7 +61,7 @@ fn assert_tokens_leave(runtime: Runtime, job: &str, streams: usize) {
     let server = NApp::builder("server")
         .job("tokens", (Arc::clone(&received), tokens))
         .job("tokens of a task", (received, tokens_of_a_task))
-        .queue_max_count(32);
+        .queue_max_count(64);
     let server = runtime
         .block_on(server.listen("127.0.0.1:0").start())
         .unwrap();

@@ -160,16 +160,19 @@ impl Scheduler {
 
     /// Lets I/O, timers and the tasks that they wake run first, and leaves an idle worker, if any, in charge of them.
     pub(crate) async fn yield_to_io(&self) {
-        self.yield_now().await;
+        match &self.watchdog {
+            Some(watchdog) => watchdog.yield_to_io().await,
+            None => tokio::task::yield_now().await,
+        }
         requeue().await;
     }
 
     /// As [`yield_to_io`](Self::yield_to_io), for user code, which may run under an executor that it has nested in a task.
-    /// Tokio would never resume it there, so the watchdog's thread does after 10 ms.
+    /// Tokio would never resume it there, so the watchdog's thread does after 20 ms.
     pub(crate) fn yield_briefly(&self) -> BoxFuture<'static, ()> {
         let watchdog = self.watchdog.clone().unwrap_or_default();
         Box::pin(async move {
-            watchdog.briefly(tokio::task::yield_now()).await;
+            watchdog.yield_to_io().await;
             requeue().await;
         })
     }

@@ -16,6 +16,9 @@ use super::ticker::{Linger, Ticked};
 /// The age at which a poll counts as blocked: at least one full period.
 const BLOCKED_TICKS: u64 = 2;
 
+/// Bounds the wait of a task whose yields always expire, as under a nested executor.
+const MAX_YIELDS: usize = 2;
+
 /// A poll that stays blocked is reported again after so many ticks.
 const REPEAT_TICKS: usize = 8;
 
@@ -69,6 +72,20 @@ impl Watchdog {
             }
         };
         select(pin!(future), pin!(expired)).await;
+    }
+
+    /// Yields until the runtime has polled I/O, without depending on a thread that has meanwhile begun a long poll.
+    ///
+    /// With more computing tasks than threads, each yield would expire, and each thread would always find a task instead of polling
+    /// I/O. So a task whose yield has expired yields again, and its thread runs out of work.
+    pub(crate) async fn yield_to_io(self: &Arc<Self>) {
+        for _ in 0..MAX_YIELDS {
+            let deadline = self.ticks() + BLOCKED_TICKS;
+            self.briefly(tokio::task::yield_now()).await;
+            if self.ticks() < deadline {
+                return;
+            }
+        }
     }
 
     fn polls_of(&self, tick: u64) -> &AtomicUsize {
