@@ -26,6 +26,18 @@ test("a fallback address inherits the scheme, and a comma in a URL separates not
   assert.throws(() => parseTarget("a:1,"), /contains an empty address/);
 });
 
+test("an @ in a path or a query does not change the host", () => {
+  for (const [app, address] of [
+    ["hub", "wss://a/users/@ann"],
+    ["hub", "wss://a/?user=ann@mail.test&token=7"],
+    ["ann@mail.test", "wss://a/?next=b@wss://b"],
+  ]) {
+    assert.deepEqual(parseTarget(`${app}@${address}`), { app, addresses: [address] });
+  }
+  assert.deepEqual(parseTarget("wss://a/?token=7&user=ann@mail.test"), { addresses: ["wss://a/?token=7&user=ann@mail.test"] });
+  assert.deepEqual(parseTarget("wss://page/7@a/?user=b@c"), { app: "page/7", addresses: ["wss://a/?user=b@c"] });
+});
+
 test("a silent address is skipped, and after a disconnect the other addresses come first", async (t) => {
   const advance = virtualTime(t);
   const app = made(WireApp, "caller");

@@ -133,6 +133,7 @@ impl Channel {
     }
 
     /// Sets the peer's address as `IP:port`, for policies, logs and the limits on each source, such as the throttle of wrong secrets.
+    /// A bare IP address counts too.
     #[must_use]
     pub fn remote(mut self, address: impl Into<String>) -> Self {
         self.remote = Some(address.into());

@@ -8,14 +8,14 @@ use nacp_transport_tcp::Address;
 use nacp_transport_ws::RequestHeaders;
 use thiserror::Error;
 
-use crate::url::Scheme;
+use crate::url::{Scheme, SocketUrl, without_query};
 
 /// The app to connect to and its addresses: `[APP@]ADDRESS[,ADDRESS…]`, where each address has its own scheme, or
 /// `SCHEME://APP@HOST:PORT[,HOST:PORT…]`, where the scheme applies to all of them. In `app@tls://a:1,b:2` the second address is
 /// therefore plain TCP, which is logged as a warning.
 ///
 /// Several addresses are replicas of one app, such as the gateways of a fabric. They are tried in order, and after a
-/// disconnect the others are tried first.
+/// disconnect the others are tried first. A comma in a WebSocket URL's query belongs to that URL, unless an address follows.
 ///
 /// The transport defines the address syntax: see [`Sockets`](crate::Sockets). Without an app, the node registers to `*` and
 /// learns the name from the response. The reference implementation does not respond to that.
@@ -135,7 +135,7 @@ impl Target {
     pub fn redacted(&self) -> Self {
         let mut copy = self.clone();
         for address in &mut copy.addresses {
-            address.truncate(address.find('?').unwrap_or(address.len()));
+            address.truncate(without_query(address).len());
         }
         copy
     }
@@ -152,17 +152,14 @@ impl FromStr for Target {
 
     fn from_str(text: &str) -> Result<Self, TargetError> {
         let (scheme, app, addresses) = split(text)?;
-        let addresses = addresses
-            .split(',')
-            .map(|address| with_scheme(scheme, address))
-            .collect::<Result<Vec<_>, _>>()?;
+        let addresses = split_addresses(scheme, addresses)?;
         if addresses.iter().any(|address| suggests_encryption(address))
             && let Some(address) = addresses
                 .iter()
                 .find(|address| Scheme::split(address).is_none())
         {
             tracing::warn!(
-                address,
+                address = without_query(address),
                 "this address is not encrypted, unlike the others: prefix it with tls:// or tcp://"
             );
         }
@@ -196,6 +193,21 @@ fn split(text: &str) -> Result<(Option<Scheme>, Option<&str>, &str), TargetError
         return Err(TargetError::Ambiguous);
     }
     Ok((scheme, Some(app), &rest[at + 1..]))
+}
+
+/// Keeps a query whole, since its second half would otherwise be logged as an address, with any token in it.
+fn split_addresses(scheme: Option<Scheme>, list: &str) -> Result<Vec<String>, TargetError> {
+    let has_query = |url: &str| matches!(Scheme::split(url), Some((Scheme::Ws | Scheme::Wss, rest)) if rest.contains('?'));
+    let mut addresses: Vec<String> = Vec::new();
+    for part in list.split(',') {
+        let address = with_scheme(scheme, part)?;
+        let is_address = || Scheme::split(part).is_some() || address.parse::<SocketUrl>().is_ok();
+        match addresses.last_mut() {
+            Some(url) if has_query(url) && !is_address() => url.extend([",", part]),
+            _ => addresses.push(address),
+        }
+    }
+    Ok(addresses)
 }
 
 /// An app id may be a URI, but `ssl://gateway@host:7420` must not be dialled in plain text.

@@ -147,7 +147,7 @@ impl Channel {
     pub fn behind_proxies(self, trusted: &[IpRange]) -> Self {
         let client = self.peer_address().and_then(|peer| {
             let chain = self.peer_headers().get("x-forwarded-for")?;
-            proxies::client(trusted, peer.parse().ok()?, chain)
+            proxies::client(trusted, proxies::parse_hop(peer)?, chain)
         });
         self.forwarded_for(client)
     }

@@ -193,6 +193,22 @@ async fn the_clients_of_a_trusted_proxy_are_separate_sources_on_adopted_connecti
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_policy_that_panics_is_throttled_and_logged_once_also_at_an_address_without_a_port() {
+    use nacp_test_support::logs;
+    logs::capture();
+    let policy = |_: &Applicant| -> Decision { std::panic::resume_unwind(Box::new(())) };
+    let server = NApp::builder("server").policy(policy);
+    let server = server.start().await.unwrap();
+    let start = Instant::now();
+    for secret in ["a", "b", "c"] {
+        let nat = Nat(server.clone(), |it| it.remote("192.0.2.1"));
+        assert!(join_by(nat, "guesser", secret).await.is_none());
+    }
+    assert_eq!(start.elapsed().as_millis(), 100 + 200 + 400);
+    assert_eq!(logs::count_logged("the register policy panicked"), 1);
+}
+
 #[tokio::test]
 async fn debug_output_and_errors_omit_the_query() {
     let proof = Proof {

@@ -20,12 +20,25 @@ export function normalizeAddress(text) {
  * @returns {{ app?: string, addresses: string[] }}
  */
 export function parseTarget(target) {
-  const at = target.lastIndexOf("@");
+  const at = findSeparator(target);
   if (at < 0) return { addresses: splitAddresses(target) };
   const [app, list] = [target.slice(0, at), target.slice(at + 1)];
   const [scheme] = SCHEME.exec(app.trimStart()) ?? [];
   if (!scheme || SCHEME.test(list)) return { app, addresses: splitAddresses(list) };
   return { app: app.trimStart().slice(scheme.length), addresses: splitAddresses(scheme + list) };
+}
+
+/**
+ * Returns the index of the `@` that ends the app id, or -1. An app id and a path may contain `@` too. One in a query never separates, since
+ * the text behind it would be dialled and sent the token.
+ * @param {string} target
+ */
+function findSeparator(target) {
+  const url = target.search(/wss?:\/\//i);
+  const query = url < 0 ? -1 : target.indexOf("?", url);
+  const head = query < 0 ? target : target.slice(0, query);
+  const beforeScheme = head.search(/@\s*(tcp|tls|wss?):\/\//i);
+  return beforeScheme < 0 ? head.lastIndexOf("@") : beforeScheme;
 }
 
 /**

@@ -73,9 +73,14 @@ export class Throttle {
   /** @type {Map<string, SourceThrottle>} Least recently used first. */
   #sources = new Map();
   #hash;
+  #sharedLog;
 
-  /** @param {(value: unknown) => string} digest In hexadecimal. Only 52 bits are kept, to save memory. */
-  constructor(digest) {
+  /**
+   * @param {(value: unknown) => string} digest In hexadecimal. Only 52 bits are kept, to save memory.
+   * @param {{ sharesLog?: boolean }} [options] For sources that a peer can make up, which must not each get their own log lines.
+   */
+  constructor(digest, { sharesLog = false } = {}) {
+    this.#sharedLog = sharesLog ? new LimitedLog() : undefined;
     this.#hash = (/** @type {unknown} */ value) => Number.parseInt(digest(value).slice(0, 13), 16);
   }
 
@@ -88,7 +93,7 @@ export class Throttle {
    * @returns {Promise<Refusal>}
    */
   check(source, app, auth, admit) {
-    const throttle = this.#sources.get(source) ?? new SourceThrottle();
+    const throttle = this.#sources.get(source) ?? new SourceThrottle(this.#sharedLog);
     this.#sources.delete(source);
     this.#sources.set(source, throttle);
     if (this.#sources.size > MAX_SOURCES) {
@@ -106,8 +111,11 @@ class SourceThrottle {
   #delays = new Set();
   #nextDelay = MIN_DELAY;
   #refusedAt = -Infinity;
-  /** @type {number[]} */
-  #loggedAt = [];
+  #log;
+
+  constructor(log = new LimitedLog()) {
+    this.#log = log;
+  }
 
   /**
    * @param {Claim} claim
@@ -144,7 +152,7 @@ class SourceThrottle {
       if (verdict === expired) return "limit-reached";
       return verdict ? undefined : "unauthorized";
     } catch (error) {
-      this.#log(error);
+      this.#log.write(error);
       return "unauthorized";
     } finally {
       timer?.cancel();
@@ -166,9 +174,14 @@ class SourceThrottle {
     this.#nextDelay = Math.min(2 * time, MAX_DELAY);
     return new Promise((resolve) => backgroundTimer(() => resolve(undefined), time));
   }
+}
+
+class LimitedLog {
+  /** @type {number[]} */
+  #loggedAt = [];
 
   /** @param {unknown} error */
-  #log(error) {
+  write(error) {
     const now = performance.now();
     this.#loggedAt = this.#loggedAt.filter((time) => now - time < PERIOD);
     if (this.#loggedAt.length >= MAX_LOGGED) return;

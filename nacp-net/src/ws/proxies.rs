@@ -23,7 +23,7 @@ pub(super) fn client(
     client
 }
 
-fn parse_hop(hop: &str) -> Option<SocketAddr> {
+pub(super) fn parse_hop(hop: &str) -> Option<SocketAddr> {
     let hop = hop.trim();
     let address = hop.trim_matches(['[', ']']).parse();
     address

@@ -15,6 +15,17 @@ fn a_target_splits_into_its_app_and_addresses() {
         ("a@b@h:1", "a@b", "h:1"),
         ("spiffe://org/a@h:1", "spiffe://org/a", "h:1"),
         ("g@wss://h/?user=a@b:1", "g", "wss://h/?user=a@b:1"),
+        (
+            "g@wss://h/?scope=a,b&token=7",
+            "g",
+            "wss://h/?scope=a,b&token=7",
+        ),
+        (
+            "wss://g@a/?ids=1,2&x,b/?id=3",
+            "g",
+            "wss://a/?ids=1,2&x wss://b/?id=3",
+        ),
+        ("g@ws://a/?id=1,b:2,ws://c", "g", "ws://a/?id=1 b:2 ws://c"),
         ("g@unix:/run/a@1.sock", "g", "unix:/run/a@1.sock"),
         ("unix:/run/a@1.sock", "", "unix:/run/a@1.sock"),
         ("tls://h:1", "", "tls://h:1"),

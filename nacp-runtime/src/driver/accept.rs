@@ -14,6 +14,7 @@ use nacp_transport_tcp::deadline::timeout;
 use super::Driver;
 use crate::clock::now;
 use crate::connections::peer::Identity;
+use crate::connections::refusals::Door;
 use crate::policy::{Applicant, admission::Admission};
 
 /// The timeout of a policy decision (specification, section 10).
@@ -61,8 +62,13 @@ impl Driver {
 
 /// Where a connection comes from: a user of this machine, or an address.
 fn source_of(remote: Option<&str>, proof: &Proof) -> Source {
-    let addr = || remote?.parse::<SocketAddr>().ok();
-    let address = || Some(Source::address(addr()?.ip()));
+    let ip = |text: &str| {
+        text.parse()
+            .map(|it: SocketAddr| it.ip())
+            .or_else(|_| text.parse())
+            .ok()
+    };
+    let address = || remote.and_then(ip).map(Source::address);
     let user = proof.user.map(Source::User);
     user.or_else(address).unwrap_or_default()
 }
@@ -114,22 +120,27 @@ pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Optio
 /// Asks the policy, and delays a refusal where a credential could be guessed.
 async fn judge(driver: &Driver, applicant: &Applicant) -> Admission {
     let source = source_of(applicant.remote.as_deref(), &applicant.proof);
+    let door = driver.refusals.door(source);
     // Apps behind a gateway show no credential that could be guessed, and share its address.
     if source == Source::Unknown || applicant.gateway.is_some() {
-        return decide(driver, applicant).await;
+        let decision = decide(driver, applicant).await;
+        return decision.unwrap_or_else(|failure| report(&door, applicant, failure));
     }
-    let door = driver.refusals.door(source);
     let claim = door.claim(&applicant.app, applicant.guess());
     let Some(entry) = door.enter(claim).await else {
         return Verdict::Later.into();
     };
-    let admission = decide(driver, applicant).await;
-    if admission.decision == Verdict::Refuse {
-        if door.is_news(applicant.app.as_str()) {
-            let from = applicant.remote.as_deref().map(tracing::field::display);
-            let (app, user) = (&applicant.app, applicant.proof.user);
-            tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
-        }
+    let decision = decide(driver, applicant).await;
+    // A policy that panics at a wrong token tells as much as one that refuses it.
+    let has_panicked = matches!(decision, Err(PolicyFailure::Panicked));
+    let admission = decision.unwrap_or_else(|failure| report(&door, applicant, failure));
+    let is_refused = admission.decision == Verdict::Refuse;
+    if is_refused && door.is_news(applicant.app.as_str()) {
+        let from = applicant.remote.as_deref().map(tracing::field::display);
+        let (app, user) = (&applicant.app, applicant.proof.user);
+        tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
+    }
+    if is_refused || has_panicked {
         entry.refuse().await;
     } else if admission.decision != Verdict::Later {
         entry.admit();
@@ -137,7 +148,26 @@ async fn judge(driver: &Driver, applicant: &Applicant) -> Admission {
     admission
 }
 
-pub(super) async fn decide(driver: &Driver, applicant: &Applicant) -> Admission {
+/// Logs a policy's failure within the limit of the applicant's source, and lets the applicant retry.
+fn report(door: &Door, applicant: &Applicant, failure: PolicyFailure) -> Admission {
+    if door.is_news(&failure.to_string()) {
+        tracing::error!(app = %applicant.app, "{failure}");
+    }
+    Verdict::Later.into()
+}
+
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+pub(super) enum PolicyFailure {
+    #[error("the register policy panicked")]
+    Panicked,
+    #[error("the register policy timed out")]
+    TimedOut,
+}
+
+pub(super) async fn decide(
+    driver: &Driver,
+    applicant: &Applicant,
+) -> Result<Admission, PolicyFailure> {
     let deciding = async {
         match (&driver.options.admission_policy, &driver.options.policy) {
             (Some(policy), _) => policy.decide(applicant).await,
@@ -146,11 +176,8 @@ pub(super) async fn decide(driver: &Driver, applicant: &Applicant) -> Admission 
         }
     };
     let deciding = AssertUnwindSafe(deciding).catch_unwind();
-    let failure = match timeout(POLICY_LIMIT, deciding).await {
-        Ok(Ok(admission)) => return admission,
-        Ok(Err(_)) => "the register policy panicked",
-        Err(_) => "the register policy timed out",
-    };
-    tracing::error!(app = %applicant.app, "{failure}");
-    Verdict::Later.into()
+    match timeout(POLICY_LIMIT, deciding).await {
+        Ok(decided) => decided.or(Err(PolicyFailure::Panicked)),
+        Err(_) => Err(PolicyFailure::TimedOut),
+    }
 }

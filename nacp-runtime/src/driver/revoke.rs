@@ -54,7 +54,10 @@ async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Opti
     }
     let applicant = Applicant::new(authorize, identity);
     let Admission { decision, terms } = if validity.holds() {
-        decide(&driver, &applicant).await
+        decide(&driver, &applicant).await.unwrap_or_else(|failure| {
+            tracing::error!(app = %applicant.app, "{failure}");
+            Verdict::Later.into()
+        })
     } else {
         Admission::refuse()
     };
