@@ -645,6 +645,10 @@ export interface JobInfo {
   key?: string;
   /** The app that started it. */
   from: string;
+  /** Whom it belongs to, if the worker isolates its users. */
+  user?: string;
+  /** Set there for the jobs of other users, which an operator sees. `status` and `join` take a key to mean this user's own job. */
+  isOfAnotherUser?: boolean;
   ageMs: number;
   state: "runs" | "paused" | "waits";
   /** Its queue position, from 1. */

@@ -55,6 +55,12 @@ pub struct JobInfo {
     pub key: Option<String>,
     /// The caller that started it.
     pub from: AppId,
+    /// The user that it belongs to, as `ctx.user()` names it, if the worker isolates its users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Whether the worker isolates its users, and the job is not the asking user's. That user's key then means another job.
+    #[serde(default, skip_serializing_if = "crate::record::is_default")]
+    pub is_of_another_user: bool,
     /// Milliseconds since it was submitted.
     pub age_ms: u64,
     /// Whether it is running, paused or queued.

@@ -27,10 +27,11 @@ async function idOf(link, job, options) {
   const isHandle = job instanceof Job && key !== undefined;
   if (id !== undefined && !isHandle) return id;
   if (!key) throw new TypeError("a job is named by its `id` or its `key`");
-  const found = await withKey(link, name, key, options);
+  const found = (await withKey(link, name, key, options)).filter((each) => !(isHandle && "isOfAnotherUser" in each));
   if (found.length === 1) return found[0].id;
   if (id !== undefined) return id;
-  if (found.length > 1) throw new Error(`${found.length} jobs have the key \`${key}\`: give the job's \`name\` or \`id\``);
+  const remedy = name === undefined ? "`name` or `id`" : "`id`";
+  if (found.length > 1) throw new Error(`${found.length} jobs have the key \`${key}\`: give the job's ${remedy}`);
   throw new RequestError("processor-failed", { error: `this app sees no job with the key \`${key}\``, kind: "not-found" });
 }
 
@@ -187,7 +188,7 @@ export class Queries {
     } catch (error) {
       if (!isUnknownRequest(error)) throw error;
     }
-    const job = (await this.jobs(options)).find((job) => job.name === name && job.key === key);
+    const job = (await this.jobs(options)).find((job) => job.name === name && job.key === key && !job.isOfAnotherUser);
     if (job) return { id: job.id, name, key, from: job.from, stage: STAGES[job.state], place: job.place, progress: job.progress };
     const { jobs: [stage] } = await this.request("NApp.locate", { name, keys: [key] }, options);
     return stage === "unknown" ? undefined : { name, key, stage };

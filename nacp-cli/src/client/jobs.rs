@@ -39,6 +39,8 @@ pub(crate) struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
     from: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
     age_ms: u64,
     #[serde(flatten)]
     state: JobState,
@@ -75,7 +77,7 @@ fn ambiguous(command: &'static str, wanted: &str) -> Failure {
         "ambiguous",
         format!("several jobs match {}", escaped(wanted)),
     )
-    .hint("use the id in the first column of `nacp-cli jobs`, or a key and --name")
+    .hint("use the id in the first column of `nacp-cli jobs`, or a key and --name if their names differ")
 }
 
 pub(crate) fn no_such_job(command: &'static str, app: &AppId, kind: &str, wanted: &str) -> Failure {
@@ -113,6 +115,7 @@ impl Job {
             name: job.name.clone(),
             key: job.key.clone(),
             from: job.from.as_str().to_owned(),
+            user: job.user.clone(),
             age_ms: job.age_ms,
             state: job.state,
             quarantined: job.quarantined.clone(),
@@ -138,6 +141,7 @@ impl Job {
             name: job.name,
             key: job.key,
             from: job.from.as_ref().map_or("", AppId::as_str).to_owned(),
+            user: None,
             age_ms: job
                 .submitted_at
                 .map_or(0, |at| record::age(at).as_millis() as u64),
@@ -176,7 +180,8 @@ impl Job {
             short_id(&self.id),
             escaped(&self.name),
             self.key.as_deref().map(escaped).unwrap_or_default(),
-            escaped(&self.from),
+            // A user's app ids are often random.
+            escaped(self.user.as_ref().unwrap_or(&self.from)),
             rough(Duration::from_millis(self.age_ms)),
             match self.quarantined {
                 Some(_) => "quarantined".to_owned(),
@@ -189,6 +194,15 @@ impl Job {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_job_is_shown_with_its_user() {
+        let info = serde_json::json!({"id": "1", "name": "scan", "from": "a", "user": "user:ann", "ageMs": 0, "state": "runs"});
+        let job = super::Job::new(&nacp::Payload::new(&info).unwrap().decode().unwrap());
+        assert_eq!(job.cells()[3], "user:ann");
+        let json = serde_json::json!(job);
+        assert_eq!([&json["from"], &json["user"]], ["a", "user:ann"]);
+    }
+
     #[test]
     fn a_quarantined_job_is_distinguished_from_a_paused_one() {
         let info = serde_json::json!({"id": "1", "name": "scan", "from": "a", "ageMs": 0, "state": "paused", "quarantined": "crashed"});

@@ -76,3 +76,16 @@ fn hash(user: &UserId) -> [u8; 16] {
     let digest = Sha256::digest(user.as_str());
     std::array::from_fn(|index| digest[index])
 }
+
+#[cfg(test)]
+mod tests {
+    /// Replicas of different releases must send the same tag.
+    #[test]
+    fn a_tag_is_the_first_half_of_the_users_sha_256() {
+        let tag = super::hash(&"user:ann".parse().unwrap());
+        assert_eq!(
+            u128::from_be_bytes(tag),
+            0xb7b1_5a39_2649_eaf5_9c97_b8fa_a340_7082
+        );
+    }
+}

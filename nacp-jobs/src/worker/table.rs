@@ -165,11 +165,14 @@ impl JobTable {
             }
             let has_ended = job.state == State::Committing && job.is_abort_committed;
             if !has_ended && job.allows_operator(io, app, JobAction::Watch, *id, readers) {
+                let user = job.user().filter(|_| io.node.isolates_users());
                 list.push(JobInfo {
                     id: job.header.id.clone(),
                     name: job.name.to_string(),
                     key: job.key.clone().map(String::from),
                     from: job.header.from.clone(),
+                    is_of_another_user: user.as_ref() != io.node.user_of(app),
+                    user: user.map(|user| user.as_str().to_owned()),
                     age_ms: clock.micros(io.now).saturating_sub(job.header.since) / 1000,
                     state,
                     progress: job.progress().filter(|update| is_listable(update)).cloned(),

@@ -43,6 +43,23 @@ async fn an_operator_is_named_by_its_principal_and_a_wildcard_covers_no_built_in
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_operator_sees_whose_job_each_one_is() {
+    let (site, grants) = (Site::default(), Grants::new(users()));
+    grants.set(id("user:root"), users().steer("*"));
+    let _server = site.server().rights(grants).start().await.unwrap();
+    let [ann, root] = [site.page("a", "ann").await, site.page("b", "root").await];
+    let _jobs = [ann.export("may").await, root.export("may").await];
+    let listed = root.app.jobs("server").await.unwrap();
+    let owners = listed
+        .iter()
+        .map(|it| (it.user.as_deref(), it.is_of_another_user));
+    assert_eq!(
+        Vec::from_iter(owners),
+        [(Some("user:ann"), true), (Some("user:root"), false)]
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_right_to_events_does_not_cover_those_of_a_request() {
     let site = Site::default();
     let server = site

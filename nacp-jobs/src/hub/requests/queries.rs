@@ -68,6 +68,8 @@ impl Hub {
                 name: job.record.name.to_string(),
                 key: Some(job.record.key.clone().into()),
                 from: job.record.from.clone(),
+                user: None,
+                is_of_another_user: false,
                 age_ms: now.saturating_sub(job.record.since),
                 state: job.status().state(),
                 progress: job.record.progress().cloned(),
