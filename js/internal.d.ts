@@ -16,6 +16,7 @@ export interface App extends Pick<Options, "admit"> {
   logins: Logins;
   memory: Memory;
   options: { grace: number };
+  relayedThrottle: Throttle;
   throttle: Throttle;
   cancelAttempts(link: Link, reason: string): void;
   redials(link: Link): boolean;

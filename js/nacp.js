@@ -63,6 +63,8 @@ export class NApp {
   clock = new MessageClock();
   router = new Router(this);
   throttle = new Throttle(digest);
+  /** For the apps behind gateways. Their ids are unverified, so they must not displace the addresses in `throttle`. */
+  relayedThrottle = new Throttle(digest, { sharesLog: true });
   /** Who waits for a link to change. */
   waiting = new Set();
   /** Accepted channels whose register has not been answered. */
@@ -168,6 +170,7 @@ export class NApp {
     if (this.isClosed) return;
     this.logins.reauthenticate((app) => this.#links.get(app)?.isAccepted === true);
     this.#dialler.reauthenticate();
+    this.router.reviveRefused();
     const links = [...this.#links.values()].filter((link) => !link.isAccepted && (link.isDirect || link.via || this.keeps(link)));
     // A link that goes offline calls the application, which may use any other.
     for (const link of links) link.expectUser();
@@ -308,6 +311,11 @@ export class NApp {
   /** Whether the link is restored whenever it is lost, directly or through a gateway. */
   keeps(link) {
     return this.redials(link) || this.router.wants(link);
+  }
+
+  /** Whether a connection that could carry the link is open, or is still being dialled. */
+  mayConnect(link) {
+    return link.state === "online" || this.redials(link) || this.#dialler.hasGateway;
   }
 
   /** Whether the option `forever` covers the link. */

@@ -731,3 +731,11 @@ for (const [what, end] of [
     assert.equal(charged(), 0);
   });
 }
+
+test("an admit that throws logs four lines a minute for all apps behind gateways", async (t) => {
+  const { wire, advance } = await setUp(t, { admit: (_, auth) => auth.token });
+  const log = t.mock.method(console, "error", () => {});
+  for (const n of range(20)) request(Object.assign(wire, { name: `page/${n}` }), "NApp.introduce", native("1"));
+  await advance(1000);
+  assert.equal(log.mock.callCount(), 4);
+});

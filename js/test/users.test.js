@@ -368,19 +368,118 @@ test("20.3.8: at a dialled app, a gateway neither changes nor confirms the user"
   for (const [user, reauthenticates, state] of [["ann", false, "online"], ["bob", false, "offline"], ["ann", true, "offline"]]) {
     await t.test(`${user}, ${reauthenticates}`, async (t) => {
       const { app, link, wire } = await client(t);
-      let gateway;
-      app.open = async (address) => (address.includes("gateway") ? (gateway = new Wire("gateway", "app")) : new Promise(() => {}));
       if (reauthenticates) app.reauthenticate();
       else wire.close();
       const call = watch(link.request("call"));
-      watch(app.connect("gateway@gateway.test"));
-      await settled();
-      gateway.answer(ofType(gateway, "register")[0], native("1", { isGateway: true }));
-      await settled();
-      gateway.name = "server";
-      gateway.answer(introductions(gateway).at(-1), session(user));
-      await settled();
+      const gateway = await addGateway(app);
+      await answerIntroduction(gateway, session(user));
       assert.deepEqual([link.state, call.state, work(gateway)], [state, "pending", state === "online" ? ["call"] : []]);
     });
   }
+});
+
+/** Connects a gateway, and returns its connection, which then speaks as the server. Dials of the server get no answer. */
+async function addGateway(app) {
+  let gateway;
+  app.open = async (address) => (address.includes("gateway") ? (gateway = new Wire("gateway", "app")) : new Promise(() => {}));
+  watch(app.connect("gateway@gateway.test"));
+  await settled();
+  gateway.answer(ofType(gateway, "register")[0], native("1", { isGateway: true }));
+  await settled();
+  return Object.assign(gateway, { name: "server" });
+}
+
+async function answerIntroduction(gateway, ...response) {
+  await settled();
+  gateway.answer(introductions(gateway).at(-1), ...response);
+  await settled();
+}
+
+test("20.3.8: after a refused login, a gateway leads to the server only once the application has disconnected", async (t) => {
+  const { app, link, register } = await client(t);
+  app.reauthenticate();
+  await register({}, UNAUTHORIZED);
+  const gateway = await addGateway(app);
+  watch(app.reach("server"));
+  await answerIntroduction(gateway, session("ann"));
+  assert.equal(link.state, "offline");
+  await link.disconnect();
+  const reaching = app.reach("server");
+  await answerIntroduction(gateway, session("ann"));
+  assert.equal((await reaching).state, "online");
+});
+
+test("20.3.8: a gateway confirms the user at an app that no register has reached", async (t) => {
+  const { app, link, wires, greet } = await client(t, { route: "gateway" });
+  const { open } = app;
+  app.open = (address) => (address.includes("blocked") ? new Promise(() => {}) : open(address));
+  watch(app.connect("server@blocked.test", { forever: true }));
+  app.reauthenticate();
+  watch(link.request("call"));
+  await greet(session("ann"));
+  assert.deepEqual([link.state, work(wires.at(-1))], ["online", ["call"]]);
+});
+
+test("20.3.5: after a reauthentication, an introduction without a tag does not resume the link", async (t) => {
+  const { app, link, wires, register } = await client(t, { route: "gateway" });
+  app.reauthenticate();
+  watch(link.request("call"));
+  await register(native("1", { isGateway: true }));
+  request(Object.assign(wires.at(-1), { name: "server" }), "NApp.introduce", session(undefined, "ann"));
+  await settled();
+  assert.deepEqual([link.state, work(wires.at(-1))], ["offline", []]);
+});
+
+test("a login revives a link that its app has refused behind a gateway", async (t) => {
+  const { app, link, wires, register, admit, outlastGrace } = await client(t, { route: "gateway" });
+  app.reauthenticate();
+  await register(native("1", { isGateway: true }));
+  const gateway = Object.assign(wires.at(-1), { name: "server" });
+  await outlastGrace();
+  await answerIntroduction(gateway, {}, UNAUTHORIZED);
+  assert.equal(link.finalReason, "unauthorized");
+  app.reauthenticate();
+  watch(link.request("call"));
+  assert.deepEqual(work(await admit("bob")), ["call"]);
+});
+
+test("no request waits for a gateway that has refused the logout for good", async (t) => {
+  const { app, link, register } = await client(t, { route: "gateway" });
+  app.reauthenticate();
+  const early = watch(link.request("call"));
+  await register({}, UNAUTHORIZED);
+  const late = watch(link.request("call"));
+  await settled();
+  assert.deepEqual(states([early, late]), ["no-route", "no-route"]);
+});
+
+test("an application can keep its own `login` on a link", async (t) => {
+  const { link, wire } = await client(t);
+  link.login = "ann";
+  watch(link.request("call"));
+  await settled();
+  assert.deepEqual([link.login, work(wire)], ["ann", ["call"]]);
+});
+
+test("20.2.3: for an operator, `status` and a handle mean its own job of that key", async (t) => {
+  const { link, wire } = await client(t);
+  const respond = async (target, ...response) => {
+    await settled();
+    wire.answer(requestsTo(wire, target).at(-1), ...response);
+    await settled();
+  };
+  const listAnns = async () => {
+    await respond("NApp.history", { error: "this app is not a hub", kind: "not-found" }, { isOk: false, whyNotOk: "processor-failed" });
+    await respond("NApp.jobs", [{ id: "1", name: "export", key: "may", state: "runs", user: "user:ann", isOfAnotherUser: true }]);
+  };
+  const status = link.status("export", "may");
+  await listAnns();
+  await respond("NApp.locate", { jobs: ["succeeded"] });
+  assert.deepEqual(await status, { name: "export", key: "may", stage: "succeeded" });
+
+  const job = link.run("export", 0, { key: "may" });
+  watch(job.response());
+  watch(link.controlJob(job, "abort"));
+  await listAnns();
+  assert.equal(requestsTo(wire, "NApp.steer")[0].payload.job, job.id);
 });

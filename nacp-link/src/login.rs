@@ -61,6 +61,8 @@ struct Binding {
     gaps: Vec<Range<Login>>,
     /// The first login whose user the app has yet to confirm.
     unconfirmed: Option<Login>,
+    /// Whether the app has sent a tag in its response to a register.
+    is_registered: bool,
 }
 
 impl Logins {
@@ -98,18 +100,30 @@ impl Logins {
             .is_some_and(|it| it.unconfirmed.is_some())
     }
 
-    /// Returns whether this tag would change or confirm the user at an app that has named one.
-    pub(crate) fn would_rebind(&self, app: &AppId, tag: Option<&UserTag>) -> bool {
-        let binding = self.apps.get(app);
+    /// Returns whether this tag would change or confirm a user that a register has established. A gateway carries no credential,
+    /// so it must not.
+    pub(crate) fn needs_register(&self, app: &AppId, tag: Option<&UserTag>) -> bool {
+        let binding = self.apps.get(app).filter(|it| it.is_registered);
         binding.is_some_and(|it| it.unconfirmed.is_some() || tag.is_some_and(|tag| *tag != it.tag))
     }
 
-    pub(crate) fn handle_tag(&mut self, app: &AppId, tag: UserTag) {
+    /// Lets a gateway lead to an app from which the application has disconnected.
+    pub(crate) fn forget_register(&mut self, app: &AppId) {
+        if let Some(binding) = self.apps.get_mut(app) {
+            binding.is_registered = false;
+        }
+    }
+
+    pub(crate) fn handle_tag(&mut self, app: &AppId, tag: UserTag, is_registered: bool) {
         let Some(binding) = self.apps.get_mut(app) else {
-            let binding = self.first_binding(tag);
+            let binding = Binding {
+                is_registered,
+                ..self.first_binding(tag)
+            };
             self.apps.insert(app.clone(), binding);
             return;
         };
+        binding.is_registered |= is_registered;
         if binding.tag == tag {
             return;
         }
@@ -148,6 +162,7 @@ impl Logins {
             since: self.reauthenticated,
             gaps: Vec::new(),
             unconfirmed: None,
+            is_registered: false,
         })
     }
 
@@ -155,6 +170,57 @@ impl Logins {
     pub(crate) fn trim(&mut self, capacity: usize, is_in_use: impl Fn(&AppId) -> bool) {
         if self.apps.len() > capacity {
             self.apps.retain(|app, _| is_in_use(app));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(name: &str) -> AppId {
+        AppId::new(name).unwrap()
+    }
+
+    fn admit(logins: &mut Logins, app: &str, user: u8) {
+        logins.handle_tag(&id(app), UserTag::new([user; 16]), true);
+        logins.confirm(&id(app));
+    }
+
+    #[test]
+    fn a_tag_has_at_most_64_bytes() {
+        let read = |bytes| {
+            let user = "a".repeat(bytes).into();
+            UserTag::read(&Payload::new(&UserTag { user }).unwrap())
+        };
+        assert_eq!([64, 65].map(|bytes| read(bytes).is_some()), [true, false]);
+    }
+
+    #[test]
+    fn beyond_64_gaps_the_oldest_two_are_merged() {
+        let mut logins = Logins::default();
+        admit(&mut logins, "server", 1);
+        for _ in 0..=MAX_GAPS {
+            logins.reauthenticate();
+            logins.reauthenticate();
+            admit(&mut logins, "server", 1);
+        }
+        let allowed = (0..7).filter(|login| logins.allows(Login(*login), &id("server")));
+        assert_eq!(Vec::from_iter(allowed), [0, 4, 6]);
+    }
+
+    #[test]
+    fn beyond_the_capacity_only_the_tags_in_use_remain() {
+        let mut logins = Logins::default();
+        admit(&mut logins, "used", 1);
+        admit(&mut logins, "unused", 1);
+        logins.reauthenticate();
+        for (capacity, remain) in [(2, [true, true]), (1, [true, false])] {
+            logins.trim(capacity, |app| *app == id("used"));
+            assert_eq!(
+                ["used", "unused"].map(|app| logins.is_unconfirmed(&id(app))),
+                remain
+            );
         }
     }
 }

@@ -91,7 +91,7 @@ export class Job extends Stream {
     super();
     this.#link = link;
     this.#options = options;
-    this.#login = options.login ?? link.login;
+    this.#login = options.login ?? link.currentLogin;
     if (link.isHolding && !options.isNeverHeld) this.#holding = new AbortController();
     this.#isJoin = name === "NApp.join";
     this.name = this.#isJoin ? argument : name;

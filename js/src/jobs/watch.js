@@ -15,7 +15,7 @@ import { cooperate, queueTask, rejectCooperatively } from "../base/turn.js";
  * What a watch needs of its link, beyond what its streams do.
  * @typedef {object} ObservedLink
  * @property {string} state
- * @property {number} login
+ * @property {number} currentLogin
  * @property {(login: number) => boolean} allows
  * @property {string | undefined} finalReason
  * @property {Error | undefined} connectionError
@@ -64,7 +64,7 @@ export class Watch {
   constructor(link, name, argument, { timeout, headers, signal, keepTrying }) {
     this.name = name;
     this.#link = link;
-    this.#login = link.login;
+    this.#login = link.currentLogin;
     this.#reopening = new Reopening({ hasHeaderFunction: typeof headers === "function", keepsTrying: keepTrying });
     this.#unwatchSignal = signal && onAbort(signal, () => this.#abort(signal.reason));
     this.#unobserve = link.observe(() => this.#handleLinkChange());

@@ -118,7 +118,7 @@ export class Link extends Queries {
   }
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
-  async request(name, argument = {}, { timeout, headers, signal, [LOGIN]: login = this.login } = {}) {
+  async request(name, argument = {}, { timeout, headers, signal, [LOGIN]: login = this.currentLogin } = {}) {
     try {
       signal?.throwIfAborted();
       const options = { timeout, headers, signal, login };
@@ -163,7 +163,7 @@ export class Link extends Queries {
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
   subscribe(pattern) {
     const { responseTimeout, grace } = this.#napp.options;
-    const { login } = this;
+    const login = this.currentLogin;
     const attempt = (giveBack, timeout) => this.#subscriptions.add(pattern, login, timeout, giveBack);
     const added = this.isHolding ? this.holder.send(attempt, { size: 0, timeout: grace, login }) : attempt(undefined, responseTimeout);
     return added.catch(rejectCooperatively);
@@ -196,6 +196,7 @@ export class Link extends Queries {
   /** Says goodbye: nothing is kept, and the app is not dialled any more. */
   async disconnect(reason = "no-route") {
     this.#napp.router.leaveHalfOpen(this);
+    this.#napp.logins.forgetRegister(this.app);
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
     if (this.state === "online") await this.#unregister();
@@ -231,7 +232,7 @@ export class Link extends Queries {
 
   /** Whether new requests wait until the app has named their user. */
   get awaitsUser() {
-    return this.#awaitedLogin !== undefined && !this.finalReason;
+    return this.#awaitedLogin !== undefined && !this.finalReason && this.#napp.mayConnect(this);
   }
 
   /** Whether new requests go through the holder. */
@@ -240,13 +241,13 @@ export class Link extends Queries {
   }
 
   /** The login of a request that is made now. */
-  get login() {
+  get currentLogin() {
     return this.#napp.logins.current;
   }
 
   /** Returns options that bind all requests of one operation to the present login. */
   withLogin(options) {
-    return { ...options, [LOGIN]: this.login };
+    return { ...options, [LOGIN]: this.currentLogin };
   }
 
   allows(login) {
@@ -261,17 +262,17 @@ export class Link extends Queries {
 
   /** The next connection may be another user's. */
   expectUser() {
-    this.#awaitedLogin ??= this.login;
+    this.#awaitedLogin ??= this.currentLogin;
     this.#failOtherUsers();
   }
 
   /** Records the app's user tag, and drops the link if it is another user's. Returns whether it did: the handshake must then be repeated. */
-  dropIfOtherUser(tag) {
+  dropIfOtherUser(tag, origin) {
     if (tag === undefined) return false;
     // A link without a session stays, or a new tag at each register would repeat the handshake without end.
-    const isReplaced = this.#napp.logins.handleTag(this.app, tag) && this.state !== "dropped";
+    const isReplaced = this.#napp.logins.handleTag(this.app, tag, origin) && this.state !== "dropped";
     if (isReplaced) {
-      this.#awaitedLogin ??= this.login;
+      this.#awaitedLogin ??= this.currentLogin;
       this.drop("user-changed");
     }
     this.#failOtherUsers();

@@ -12,6 +12,7 @@ const MAX_GAPS = 64;
  * @property {number} since The first login that is bound to the tag.
  * @property {{ from: number, to: number }[]} gaps The later logins that ended before the app had named their user, without `to`.
  * @property {number} [unconfirmed] The first login whose user the app has yet to name.
+ * @property {boolean} [isRegistered] Whether the app has sent a tag in its response to a register.
  */
 
 export class Logins {
@@ -56,27 +57,43 @@ export class Logins {
     return !binding || (login >= binding.since && !this.#gapsOf(binding).some(({ from, to }) => from <= login && login < to));
   }
 
+  /** @param {string} app */
+  isUnconfirmed(app) {
+    return this.#apps.get(app)?.unconfirmed !== undefined;
+  }
+
   /**
-   * Returns whether this tag would change or confirm the user at an app that has named one.
+   * Returns whether this tag would change or confirm a user that a register has established. A gateway carries no credential, so it must not.
    * @param {string} app
    * @param {unknown} tag
    */
-  wouldRebind(app, tag) {
+  needsRegister(app, tag) {
     const binding = this.#apps.get(app);
-    return binding !== undefined && (binding.unconfirmed !== undefined || (tag ?? binding.tag) !== binding.tag);
+    return binding?.isRegistered === true && (binding.unconfirmed !== undefined || (tag ?? binding.tag) !== binding.tag);
+  }
+
+  /**
+   * The application has disconnected from the app, so a gateway may lead to it from now on.
+   * @param {string} app
+   */
+  forgetRegister(app) {
+    const binding = this.#apps.get(app);
+    if (binding) binding.isRegistered = false;
   }
 
   /**
    * Records an app's tag. Returns whether it replaces another.
    * @param {string} app
    * @param {string} tag
+   * @param {{ isRegistered?: boolean }} [origin]
    */
-  handleTag(app, tag) {
+  handleTag(app, tag, { isRegistered = false } = {}) {
     const binding = this.#apps.get(app) ?? this.#add(app, tag);
+    binding.isRegistered ||= isRegistered;
     if (binding.tag === tag) return false;
     // After an unannounced change, every request so far was the previous user's.
     const since = (binding.unconfirmed ?? Infinity) <= this.#reauthenticated ? this.#reauthenticated : ++this.#current;
-    this.#apps.set(app, { tag, since, gaps: [], unconfirmed: since });
+    Object.assign(binding, { tag, since, gaps: [], unconfirmed: since });
     return true;
   }
 

@@ -168,6 +168,11 @@ export class Dialler {
     return [...this.#wishes.values()].filter(({ forever, isGateway }) => forever && isGateway !== false).map(({ link }) => link);
   }
 
+  /** Whether any target is a gateway, or may turn out to be. */
+  get hasGateway() {
+    return [...this.#wishes.values()].some(({ isGateway }) => isGateway !== false);
+  }
+
   /** @param {Link} link */
   lastError(link) {
     return this.#wishes.get(link.app)?.failures?.last;
@@ -454,7 +459,7 @@ export class Dialler {
       const { answer, early, channel } = await this.#exchange({ address, credentials: { auth, headers }, to: app, payload, share }, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
-      if (!error && !isObsolete() && link.dropIfOtherUser(peer?.user)) {
+      if (!error && !isObsolete() && link.dropIfOtherUser(peer?.user, { isRegistered: true })) {
         channel.close();
         throw new OtherUser();
       }

@@ -28,6 +28,8 @@ export class Router {
   #introductions = new Map();
   /** @type {Map<Link, { calls: number, isReached: boolean }>} Links that `reach` keeps online. */
   #wanted = new Map();
+  /** @type {Map<string, Link>} Those of them that have ended with `unauthorized`, and that a reauthentication revives. */
+  #refused = new Map();
   /** @type {Map<string, (refusal?: string) => void>} The pending questions to `admit`, each with what follows its verdict. */
   #applicants = new Map();
   /** @type {WeakSet<Link>} The links to the apps that this one has addressed first, or dialled. */
@@ -108,6 +110,16 @@ export class Router {
     for (const link of this.#wanted.keys()) link.reviewHeld();
   }
 
+  /** Looks again for the apps that have refused this one, unless they have a newer link. */
+  reviveRefused() {
+    for (const [app, link] of this.#refused) {
+      if ((this.#napp.links.get(app) ?? link) !== link) continue;
+      this.#napp.links.set(app, link);
+      this.want(app);
+    }
+    this.#refused.clear();
+  }
+
   /** Ends the waits between introductions. */
   skipBackoff() {
     for (const [link, { failures }] of this.#introductions) {
@@ -156,6 +168,7 @@ export class Router {
    */
   forget(link) {
     this.#wanted.delete(link);
+    if (this.#refused.get(link.app) === link) this.#refused.delete(link.app);
     this.#stop(link);
   }
 
@@ -299,13 +312,13 @@ export class Router {
    * @param {(refusal?: string) => void} decided
    */
   #askPolicy(uplink, app, occasion, decided) {
-    const { admit, limits, throttle } = this.#napp;
+    const { admit, limits, relayedThrottle } = this.#napp;
     const key = JSON.stringify([uplink.gateway.app, app, occasion]);
     const isPending = this.#applicants.has(key);
     if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return decided("limit-reached");
     this.#applicants.set(key, decided);
     if (isPending) return;
-    throttle.check(`app ${app}`, app, undefined, () => admit?.(app, undefined, { gateway: uplink.gateway.app })).then((reason) => {
+    relayedThrottle.check(app, app, undefined, () => admit?.(app, undefined, { gateway: uplink.gateway.app })).then((reason) => {
       const latest = this.#applicants.get(key);
       this.#applicants.delete(key);
       if (reason === "unauthorized") this.#revoke(uplink, app);
@@ -352,12 +365,13 @@ export class Router {
     const link = this.#uplinks.get(uplink.gateway) === uplink ? this.#open(from) : undefined;
     if (!link || link.isLeaving) return;
     if (link.isDirect) return link.probe();
-    if (this.#needsRegister(link, peer.user)) return;
+    if (this.#napp.logins.needsRegister(link.app, peer.user)) return;
     const introduction = this.#introductionOf(link);
     if (introduction.isOutdated(peer.instance, t)) return;
     const hasCrossed = introduction.isCrossedBy(uplink);
     // An app introduces itself before it has asked its policy again, so only its response names the user after a reauthentication.
-    const resumes = link.knows(peer) && !introduction.isInDoubt && !(link.awaitsUser && peer.user !== undefined);
+    const awaitsTag = this.#napp.logins.isUnconfirmed(from) || (link.awaitsUser && peer.user !== undefined);
+    const resumes = link.knows(peer) && !introduction.isInDoubt && !awaitsTag;
     if (!resumes) this.#doubt(uplink, link, peer.link);
     introduction.admittedBy.add(uplink);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
@@ -374,15 +388,6 @@ export class Router {
     else this.#introduce(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();
-  }
-
-  /**
-   * A gateway carries no credential, so it cannot change who this app is at one that it dials.
-   * @param {Link} link
-   * @param {unknown} tag
-   */
-  #needsRegister(link, tag) {
-    return this.#napp.redials(link) && this.#napp.logins.wouldRebind(link.app, tag);
   }
 
   /**
@@ -411,7 +416,7 @@ export class Router {
     if (meta.isOk !== true) return this.#handleRefusal(uplink, link, typeof meta.whyNotOk === "string" ? meta.whyNotOk : "refused");
     const { peer, refusal = "malformed" } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
     if (!peer) return this.#handleRefusal(uplink, link, refusal);
-    if (this.#needsRegister(link, peer.user)) return;
+    if (this.#napp.logins.needsRegister(link.app, peer.user)) return;
     if (claimed !== undefined && claimed !== peer.link) {
       this.#introductionOf(link).forget();
       return this.#introduce(link, uplink);
@@ -467,8 +472,10 @@ export class Router {
    */
   #abandon(link, reason) {
     if (link.state !== "dropped") return;
-    if (this.#napp.redials(link)) this.#stop(link);
-    else link.giveUp(reason);
+    if (this.#napp.redials(link)) return this.#stop(link);
+    const isRefused = reason === "unauthorized" && this.#wanted.get(link)?.isReached;
+    link.giveUp(reason);
+    if (isRefused) this.#refused.set(link.app, link);
   }
 
   /**

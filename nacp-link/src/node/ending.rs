@@ -40,6 +40,7 @@ impl Node {
     pub fn disconnect(&mut self, now: Instant, app: &AppId, token: Option<Token>) {
         self.out.set_now(now);
         self.gateways.forget_choice(app);
+        self.logins.forget_register(app);
         if let Some(dial) = self.dials.of(app) {
             self.fail_dial(dial, DialError::Terminated);
         }

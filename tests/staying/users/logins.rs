@@ -359,3 +359,37 @@ async fn a_login_does_not_revive_a_credential_that_a_later_connect_has_replaced(
         Err(RequestError::UnknownApp(id("server")))
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_confirms_the_user_unless_a_register_has_named_it() {
+    for was_admitted in [false, true] {
+        let site = Site::default();
+        let _gateway = site.gateway().await;
+        let server = site.server().start().await.unwrap();
+        let page = site.unconnected("ann/1", "ann").await;
+        if was_admitted {
+            page.app.connect("server@server").await.unwrap();
+            page.app.disconnect("server").await.unwrap();
+        }
+        page.app.connect("server@blocked").forever().unwrap();
+        for app in [&server, &page.app] {
+            app.connect("gateway@gateway").await.unwrap();
+        }
+        assert_eq!(post(&page, "first").await.unwrap(), Ok(()));
+        page.app.reauthenticate();
+        assert_eq!(post(&page, "second").await.unwrap(), Ok(()));
+        assert_eq!(site.posts(), ["user:ann first", "user:ann second"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_no_longer_isolates_receives_what_has_waited() {
+    let site = Site::default();
+    let new = site.server().start().await.unwrap();
+    let page = site.page("tab", "ann").await;
+    new.terminate().await;
+    let waiting = tokio::spawn(async move { page.whoami("key").await });
+    settle().await;
+    let _old = site.shared_server("server").start().await.unwrap();
+    assert_eq!(waiting.await.unwrap().unwrap(), "none");
+}

@@ -94,7 +94,7 @@ impl Node {
         let is_in_use = |app: &AppId| self.links.key(app).is_some() || self.gateways.is_chosen(app);
         self.logins
             .trim(self.config.max_links.saturating_mul(2), is_in_use);
-        self.logins.handle_tag(app, tag);
+        self.logins.handle_tag(app, tag, dial.is_some());
         let found = self.links.find_mut(app);
         let Some((key, link)) = found.filter(|(_, link)| !self.logins.allows(link.login(), app))
         else {

@@ -330,8 +330,7 @@ impl Node {
         tag: Option<UserTag>,
         gateway: LinkKey,
     ) -> bool {
-        // A gateway carries no credential, so it cannot change who we are at an app that we dial.
-        if self.gateways.is_chosen(app) && self.logins.would_rebind(app, tag.as_ref()) {
+        if self.logins.needs_register(app, tag.as_ref()) {
             if let Some((_, link)) = self.links.find_mut(app) {
                 link.session_mut().introduction_mut().disregard_response();
             }
