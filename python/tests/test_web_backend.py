@@ -22,7 +22,7 @@ def commands(pattern):
 def serve(farm, command):
     process = farm.start(sys.executable, "-m", *command, "--port", 0, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
     url = next(match[1] for line in process.stderr if (match := re.search(r"running on (\S+)", line)))
-    return httpx.Client(base_url=f"{url}/reports", timeout=PATIENCE, trust_env=False)
+    return httpx.Client(base_url=f"{url}/reports", headers={"x-user": "ann"}, timeout=PATIENCE, trust_env=False)
 
 
 def test_two_processes_start_follow_and_abort_a_job_across_a_restart_of_the_hub(farm, reserved_address):
@@ -42,6 +42,8 @@ def test_two_processes_start_follow_and_abort_a_job_across_a_restart_of_the_hub(
         assert (other.get("june").status_code, one.put("june?pages=9999").json()) == (404, {"created": True})
         assert (one.put("june?pages=1").status_code, one.put("k" * 257 + "?pages=1").status_code) == (409, 422)
         before = until(done)
+        bob = {"x-user": "bob"}
+        assert (one.get("june", headers=bob).status_code, one.delete("june", headers=bob).json()) == (404, {"aborted": False})
         process.kill()
         process.wait()
         until(lambda: one.put("june?pages=9999").json()["detail"].endswith("; nothing was sent"))
