@@ -8,7 +8,7 @@ pub(crate) mod round;
 pub(crate) mod supplier;
 
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use nacp_link::{DialId, Node, Token};
@@ -37,8 +37,12 @@ pub(crate) struct Dialler {
 /// The task that keeps one dialled app online. Dropping this stops it.
 pub(crate) struct Reconnector {
     pub(crate) link_changed: Arc<Notify>,
-    /// Which sends wait for its next attempt. The endpoint holds those of a `forever()`.
+    /// Which sends can wait for it. The endpoint holds those of a `forever()`.
     pub(crate) delays: Delays,
+    /// Whether they always wait for its next attempt.
+    pub(crate) holds_requests: bool,
+    /// Whether it has yet to connect since a reauthentication. Until then they wait for up to a grace period.
+    pub(crate) is_logging_in: bool,
     pub(crate) credentials: Credentials,
     pub(crate) forever: Option<Arc<Forever>>,
     /// When the last attempt that has ended began.
@@ -84,6 +88,17 @@ impl Dialler {
             self.reconnectors.entry(app).or_insert(reconnector);
         }
         node.reauthenticate(now);
+        for (app, reconnector) in &mut self.reconnectors {
+            // A connection that the app has dialled stays.
+            reconnector.is_logging_in = node.here(app).is_none();
+        }
+    }
+
+    pub(crate) fn handle_connected(&mut self, app: &AppId) {
+        self.forget_refused(app);
+        if let Some(reconnector) = self.reconnectors.get_mut(app) {
+            reconnector.is_logging_in = false;
+        }
     }
 
     /// Keeps a reauthentication from reviving a credential that a later `connect` replaces.
@@ -181,8 +196,15 @@ impl Dialler {
     /// the backoff, so only a later attempt shows that it is unreachable (specification, 4.1.7).
     pub(crate) fn holds(&self, node: &Node, to: &AppId, since: Instant) -> bool {
         self.reconnectors.iter().any(|(app, reconnector)| {
+            let has_waited_at_most = |time| {
+                let waited = |began: Instant| began.saturating_duration_since(since);
+                reconnector
+                    .last_attempt
+                    .is_none_or(|began| waited(began) <= time)
+            };
             (reconnector.delays == Delays::All || (reconnector.delays == Delays::Own && app == to))
-                && reconnector.last_attempt.is_none_or(|began| began <= since)
+                && ((reconnector.holds_requests && has_waited_at_most(Duration::ZERO))
+                    || (reconnector.is_logging_in && has_waited_at_most(node.reconnect_grace())))
                 && node.link_state(app).is_none()
         })
     }
@@ -201,6 +223,7 @@ impl Dialler {
         self.reconnectors.get(app).is_some_and(|reconnector| {
             reconnector.link_changed.notify_one();
             reconnector.delays == Delays::All
+                && (reconnector.holds_requests || reconnector.is_logging_in)
         })
     }
 }

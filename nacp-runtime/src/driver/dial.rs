@@ -149,7 +149,7 @@ pub(super) fn handle_settled(
     wakes: &mut Wakes,
 ) {
     if let Settlement::Connected(app) = settlement {
-        state.dialler.forget_refused(app);
+        state.dialler.handle_connected(app);
         if let Some(forever) = &attempt.forever {
             state.name_forever(now(), forever, app);
         }
@@ -217,11 +217,9 @@ fn keep_online(
     let is_gateway = state.node().here(app).is_some_and(|info| info.is_gateway);
     let reconnector = Reconnector {
         link_changed,
-        delays: match attempt.reconnect.holds_requests {
-            true if is_gateway => Delays::All,
-            true => Delays::Own,
-            false => Delays::None,
-        },
+        delays: if is_gateway { Delays::All } else { Delays::Own },
+        holds_requests: attempt.reconnect.holds_requests,
+        is_logging_in: false,
         credentials,
         forever: None,
         last_attempt: None,

@@ -50,6 +50,8 @@ impl Driver {
             let reconnector = Reconnector {
                 link_changed,
                 delays: Delays::None,
+                holds_requests: false,
+                is_logging_in: false,
                 credentials,
                 last_attempt: None,
                 forever: Some(forever),

@@ -393,3 +393,57 @@ async fn a_server_that_no_longer_isolates_receives_what_has_waited() {
     let _old = site.shared_server("server").start().await.unwrap();
     assert_eq!(waiting.await.unwrap().unwrap(), "none");
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_a_login_requests_wait_a_grace_period_for_a_dropped_link() {
+    for peer in ["server", "gateway"] {
+        let site = Site::default();
+        let _gateway = site.gateway().await;
+        let server = with_events(&site).await;
+        if peer == "gateway" {
+            server.connect("gateway@gateway").await.unwrap();
+        }
+        let page = site.unconnected("bob/1", "bob").await;
+        page.app.connect(format!("{peer}@{peer}")).await.unwrap();
+        site.network.isolate("bob/1");
+        sleep(Duration::from_secs(200)).await;
+        page.log_in("bob");
+        let start = Instant::now();
+        assert_eq!(
+            post(&page, "late").await.unwrap(),
+            Err(RequestError::UnknownApp(id("server")))
+        );
+        assert!(
+            (120..150).contains(&start.elapsed().as_secs()),
+            "{:?}",
+            start.elapsed()
+        );
+
+        let heal = async {
+            sleep(Duration::from_secs(30)).await;
+            site.network.heal("bob/1");
+        };
+        let (posted, user, news, ()) = tokio::join!(
+            post(&page, "own"),
+            page.whoami("key"),
+            page.app.subscribe("server", "news"),
+            heal
+        );
+        assert_eq!(
+            (posted.unwrap(), user.unwrap(), news.is_ok()),
+            (Ok(()), "user:bob".to_owned(), true)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_login_after_a_long_logout_carries_its_first_request() {
+    let site = Site::default();
+    let _server = site.server().start().await.unwrap();
+    let page = site.unconnected("tab", "ann").await;
+    page.app.connect("server@server").await.unwrap();
+    page.log_in("nobody");
+    sleep(Duration::from_secs(200)).await;
+    page.log_in("bob");
+    assert_eq!(page.whoami("key").await.unwrap(), "user:bob");
+}
