@@ -22,6 +22,10 @@ type Receipts = Arc<[Mutex<mpsc::Receiver<()>>]>;
 const COMPUTATION: Duration = Duration::from_millis(15);
 
 /// Never waits asynchronously: it computes, and then blocks its thread until the token has arrived.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the sleep stands for a computation"
+)]
 async fn tokens(receipts: Receipts, _: JobContext, index: usize, mut output: Sender<u32>) -> Done {
     for token in 0..TOKENS {
         if token % 10 == 5 {
