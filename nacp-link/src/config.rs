@@ -116,7 +116,7 @@ options! {
     /// The jobs and abilities declared to peers. Default none.
     decl: Decl = Decl::default();
     /// How long after its acceptance a reliable message may stay without an ACK before its link goes
-    /// offline. Default 10 s.
+    /// offline. While the app's messages arrive, that can take twelve times as long. Default 10 s.
     ack_timeout: Duration = Duration::from_secs(10);
     /// How long an offline link is kept. Default 120 s.
     reconnect_grace: Duration = Duration::from_secs(120);
@@ -178,6 +178,11 @@ impl Config {
     /// The node's own AppId.
     pub const fn app_id(&self) -> &AppId {
         &self.app_id
+    }
+
+    /// Returns the [`heartbeat_interval`](Self::heartbeat_interval).
+    pub const fn get_heartbeat_interval(&self) -> Option<Duration> {
+        self.heartbeat_interval
     }
 
     /// Limits the bytes held for peers: received data, queued messages and link state. At half of the limit the largest

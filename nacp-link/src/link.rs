@@ -31,7 +31,7 @@ mod serve;
 mod session;
 mod state;
 
-pub(crate) use liveness::{HEARTBEAT, LastHeartbeat};
+pub(crate) use liveness::{HEARTBEAT, LastHeartbeat, SIGN_OF_LIFE};
 pub(crate) use outbound::{Submission, Unread};
 pub(crate) use segments::SEGMENT;
 pub use segments::SegmentLimits;
@@ -48,8 +48,9 @@ use nacp_queue::Part;
 use crate::ids::LinkKey;
 use crate::legacy_wire::LegacySession;
 use crate::out::Out;
-use crate::peer::Peer;
+use crate::peer::{Ack, Peer};
 use crate::timers::{Alarm, Timer};
+use crate::wire_level::WireLevel;
 use crate::{Config, LinkInfo, LinkState, Login, PeerId, Source, UserId};
 use calls::Calls;
 use context::Context;
@@ -242,11 +243,37 @@ impl Link {
     }
 
     /// Behind a gateway: returns whether a slow transfer explains the timeout that has expired.
-    pub(crate) fn is_delayed(&mut self, route: &mut Peer, out: &mut Out) -> bool {
-        let (cx, liveness) = (&self.cx, &mut self.liveness);
-        let overdue = self.outbound.overdue(cx, out.now());
-        liveness.is_delayed(cx, self.outbound.ack_deadline(cx), route, out.now())
-            && !overdue.is_some_and(|place| liveness.is_lost(cx, place, route, out))
+    pub(crate) fn is_delayed(&self, route: &Peer, now: Instant) -> bool {
+        let deadline = self.outbound.ack_deadline(&self.cx);
+        self.liveness.is_delayed(&self.cx, deadline, route, now)
+    }
+
+    /// Handles a message that earns no ACK. A series of them gets signs of life, so that the app sees its queue move.
+    #[inline]
+    pub(crate) fn show_life(&mut self, route: &mut Peer, out: &mut Out) {
+        let (config, submitted) = (&self.cx.config, self.outbound.submitted());
+        if self
+            .liveness
+            .is_sign_due(submitted, config.ack_timeout, out.now())
+            && self.cx.session.supports(WireLevel::NOTICES)
+            && !config.legacy.ignores_progress
+        {
+            route.acknowledge(&self.cx.app, SIGN_OF_LIFE, Ack::AtOnce, out);
+        }
+    }
+
+    /// Returns until when the app's messages explain the timeout that has expired.
+    pub(crate) fn excused_until(&mut self, now: Instant) -> Option<Instant> {
+        let oldest = self.outbound.transmitted().next();
+        self.liveness.excused_until(&self.cx, oldest, now)
+    }
+
+    /// Returns whether a gateway has lost an overdue record, and otherwise sends the marker that will tell.
+    pub(crate) fn has_lost_record(&mut self, route: &mut Peer, out: &mut Out) -> bool {
+        let overdue = self
+            .gateway()
+            .and(self.outbound.overdue(&self.cx, out.now()));
+        overdue.is_some_and(|record| self.liveness.is_lost(&self.cx, record, route, out))
     }
 
     // ---- memory

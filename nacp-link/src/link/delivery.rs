@@ -115,7 +115,7 @@ impl Link {
             return true;
         }
         let Some(record) = self.outbound.acknowledge(&self.cx, id, out) else {
-            return self.liveness.marker_arrived(id);
+            return self.liveness.marker_arrived(&self.cx, id, out);
         };
         if record.repeats_notice {
             self.notify_abandoned(id, out);

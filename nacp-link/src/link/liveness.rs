@@ -3,8 +3,10 @@
 mod delay;
 mod heartbeat;
 mod probes;
+mod signs;
 
 pub(crate) use heartbeat::{HEARTBEAT, LastHeartbeat};
+pub(crate) use signs::SIGN_OF_LIFE;
 
 use std::time::{Duration, Instant};
 
@@ -14,6 +16,7 @@ use crate::out::Out;
 use delay::Delay;
 use heartbeat::Heartbeat;
 use probes::Probes;
+use signs::Silence;
 
 /// A timeout that says nothing about the app yet is judged again so much later.
 const POSTPONEMENT: Duration = Duration::from_secs(1);
@@ -23,6 +26,9 @@ pub(crate) struct Liveness {
     heartbeat: Heartbeat,
     probes: Option<Box<Probes>>,
     delay: Option<Box<Delay>>,
+    silence: Option<Silence>,
+    /// When the app's last message arrived on its route.
+    heard: Option<Instant>,
     /// No timeout counts against the app before this time.
     postponed_until: Option<Instant>,
     messages: u64,
@@ -35,6 +41,7 @@ impl Liveness {
     pub(super) fn start(&mut self, first_heartbeat: Option<Instant>) {
         self.heartbeat.reset(first_heartbeat);
         (self.probes, self.delay, self.postponed_until) = (None, None, None);
+        (self.silence, self.heard) = (None, None);
     }
 
     /// Stops sending heartbeats, and waiting for the last one.
@@ -54,6 +61,17 @@ impl Liveness {
     /// Postpones the timeouts that count against the app, because a transfer is advancing or this node was suspended.
     pub(crate) fn postpone(&mut self, out: &Out) {
         self.postponed_until = out.after(POSTPONEMENT);
+    }
+
+    /// As [`postpone`](Self::postpone), but not beyond `limit`.
+    pub(crate) fn postpone_up_to(&mut self, limit: Instant, out: &Out) {
+        self.postponed_until = out.after(POSTPONEMENT).map(|at| at.min(limit));
+    }
+
+    /// Records that a message has arrived from the app on its route. On its own connection, any message counts.
+    #[inline]
+    pub(crate) const fn hear(&mut self, now: Instant) {
+        self.heard = Some(now);
     }
 
     /// Returns when a deadline takes effect.

@@ -90,10 +90,10 @@ impl Outbound {
         Some(self.outbox.next_deadline()?).max(self.signal_deadline(cx))
     }
 
-    /// Returns the record whose ACK timeout has expired.
-    pub(super) fn overdue(&self, cx: &Context, now: Instant) -> Option<Place> {
-        let (place, _) = self.outbox.due(now)?;
-        (self.ack_deadline(cx)? <= now).then_some(place)
+    /// Returns the record whose ACK timeout has expired, and when it was submitted.
+    pub(super) fn overdue(&self, cx: &Context, now: Instant) -> Option<(Place, Instant)> {
+        let (place, record) = self.outbox.due(now)?;
+        (self.ack_deadline(cx)? <= now).then_some((place, record.submitted_at?))
     }
 
     pub(crate) fn report_ack_timeout(&self, out: &mut Out) {

@@ -212,7 +212,7 @@ impl Link {
     fn handle_unawaited(&mut self, response: &Response, out: &mut Out) -> bool {
         let parent = &response.parent_id;
         self.liveness.probe_answered(parent)
-            || self.liveness.marker_arrived(parent)
+            || self.liveness.marker_arrived(&self.cx, parent, out)
             || (Granted::is_in(response) && self.unsubscribe_orphan(parent, out))
     }
 

@@ -55,26 +55,33 @@ impl Node {
         }
     }
 
-    /// The other side has missed a limit. Its link goes offline unless a slow transfer explains that.
+    /// The other side has missed a limit. Its link goes offline unless a slow route explains that.
     pub(super) fn limit_passed(&mut self, key: LinkKey, cause: Cause, is_late: bool) {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
-        let now = self.out.now();
-        let route = link.peer().and_then(|peer| self.peers.get_mut(peer));
-        let is_delayed = route.is_some_and(|route| {
-            if link.gateway().is_some() {
-                return link.is_delayed(route, &mut self.out);
-            }
-            // A challenge must not wait for the transfer that a crash or a change of network has ended.
-            let window = if link.session().is_claimed() || link.liveness().is_urgent() {
-                LATELY
-            } else {
-                self.config.ack_timeout
+        let (now, timeout) = (self.out.now(), self.config.ack_timeout);
+        // A challenge must not wait for the traffic that a crash or a change of network has ended.
+        let is_urgent = link.session().is_claimed() || link.liveness().is_urgent();
+        let (mut is_delayed, mut excused_until) = (false, None);
+        if let Some(route) = link.peer().and_then(|peer| self.peers.get_mut(peer)) {
+            let window = if is_urgent { LATELY } else { timeout };
+            is_delayed = match link.gateway() {
+                Some(_) => link.is_delayed(route, now),
+                None => route.is_receiving(now) || route.has_moved(window, now),
             };
-            route.is_receiving(now) || route.has_moved(window, now)
-        });
-        let timeout = self.config.ack_timeout;
+            // A gateway is challenged to learn whether its connection works, which any later message shows.
+            let is_probed = !is_urgent && self.gateways.contains(key);
+            if !link.liveness().is_challenging()
+                || (is_probed && link.liveness().has_heard_since_heartbeat())
+            {
+                excused_until = link.excused_until(now);
+            }
+            if (is_delayed || excused_until.is_some()) && link.has_lost_record(route, &mut self.out)
+            {
+                (is_delayed, excused_until) = (false, None);
+            }
+        }
         if cause == Cause::HeartbeatTimeout
             && !is_delayed
             && link.liveness_mut().extend_check(timeout, &self.out)
@@ -83,6 +90,9 @@ impl Node {
         }
         if is_late || is_delayed {
             return link.liveness_mut().postpone(&self.out);
+        }
+        if let Some(until) = excused_until {
+            return link.liveness_mut().postpone_up_to(until, &self.out);
         }
         if cause == Cause::AckTimeout {
             link.outbound().report_ack_timeout(&mut self.out);

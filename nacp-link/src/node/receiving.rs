@@ -1,9 +1,10 @@
 //! The receive path (specification, section 8).
 
 use super::gateway::lane_of;
+use super::routing::is_no_route;
 use super::*;
 use crate::farewell::Farewell;
-use crate::link::{HEARTBEAT, SEGMENT};
+use crate::link::{HEARTBEAT, SEGMENT, SIGN_OF_LIFE};
 use crate::peer::RECEIPT;
 use crate::report::{MessageReport, Reason};
 use bytes::Bytes;
@@ -132,7 +133,10 @@ impl Node {
     /// A message that a bound peer has brought.
     fn receive(&mut self, peer: PeerId, bound: LinkKey, inbound: Inbound) {
         let EnvelopeRef { from, to, .. } = inbound.decoded.envelope();
-        let is_own = self.links.get(bound).is_some_and(|link| link.app() == from);
+        let is_own = self.links.get_mut(bound).is_some_and(|link| {
+            link.liveness_mut().hear(self.out.now());
+            link.app() == from
+        });
         let is_ours = *to == self.config.app_id;
         let is_register = inbound.decoded.message_type() == Some(MessageType::Register);
         let is_compact = Compact::matches(&inbound.bytes);
@@ -226,10 +230,20 @@ impl Node {
             return false;
         };
         link.liveness_mut().count_message();
+        let is_on_route = link.peer() == Some(peer);
+        // A gateway responds in the name of an absent app.
+        if is_on_route
+            && !matches!(decoded.body(), Some(Body::Response(it)) if is_no_route(&it.outcome))
+        {
+            link.liveness_mut().hear(self.out.now());
+        }
         if let Some(Body::Ack { parent_id, more }) = decoded.body() {
             if *parent_id == RECEIPT {
                 self.handle_receipt(peer, key);
                 return false;
+            }
+            if is_on_route && *parent_id != SIGN_OF_LIFE {
+                link.show_life(known, &mut self.out);
             }
             let mut is_known = true;
             for id in std::iter::once(parent_id).chain(more) {
@@ -245,6 +259,7 @@ impl Node {
             if link.is_flooded() {
                 return false;
             }
+            link.liveness_mut().handle_reliable();
             let answered = match decoded.body() {
                 Some(Body::Response(response)) => Some(&response.parent_id),
                 Some(_) | None => None,
@@ -284,6 +299,8 @@ impl Node {
             {
                 return false;
             }
+        } else if is_on_route {
+            link.show_life(known, &mut self.out);
         }
         true
     }

@@ -151,6 +151,6 @@ impl Node {
     }
 }
 
-fn is_no_route(outcome: &Outcome) -> bool {
+pub(super) fn is_no_route(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::NotOk { why: Some(why) } if why == Reason::NoRoute.as_str())
 }

@@ -125,12 +125,12 @@ fn a_response_that_says_no_proves_life() {
 fn other_messages_do_not_serve_as_an_answer_to_a_heartbeat() {
     let (mut world, hand) = accepted();
     hand.ack_all(&mut world, true);
-    for second in (5..=90).step_by(5) {
+    for second in (5..=200).step_by(5) {
         world.advance_to(secs(second));
         hand.signal(&mut world, "m");
     }
-    world.advance_to(secs(91));
-    assert_eq!(world.changes(0, "a"), [(0, "online"), (90_000, "offline")]);
+    // They only defer the timeout, which first expires at 90 s.
+    assert_eq!(world.changes(0, "a"), [(0, "online"), (200_000, "offline")]);
 }
 
 #[test]

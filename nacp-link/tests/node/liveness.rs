@@ -189,7 +189,7 @@ fn a_message_that_is_lost_during_a_slow_transfer_is_still_replayed() {
         trickle(&mut world, 3, slow, ACCEPTOR);
     }
     assert_eq!(world.outcome(0, token), "ok lost");
-    assert_eq!(world.settled_at(0, token), Some(secs(12)));
+    assert_eq!(world.settled_at(0, token), Some(secs(11)));
 }
 
 #[test]

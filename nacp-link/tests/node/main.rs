@@ -49,6 +49,7 @@ mod resubscribing;
 mod session_loss;
 mod settings;
 mod settlement;
+mod slow;
 mod statuses;
 mod streams;
 mod strict;

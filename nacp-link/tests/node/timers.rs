@@ -56,21 +56,6 @@ fn the_grace_runs_from_going_offline() {
 }
 
 #[test]
-fn the_ack_of_another_message_does_not_put_the_limit_off() {
-    let mut world = World::with([quiet("b")]);
-    let hand = world.native(0, "a");
-    world.signal(0, "a", "m1");
-    for second in 1..10 {
-        world.advance_to(secs(second));
-        world.signal(0, "a", &format!("x{second}"));
-        world.run();
-        hand.ack_line(&mut world, &format!("signal x{second}"));
-    }
-    world.advance_to(secs(10));
-    assert_eq!(world.changes(0, "a"), [(0, "online"), (10_000, "offline")]);
-}
-
-#[test]
 fn an_ack_just_before_its_limit_counts_and_one_at_its_limit_does_not() {
     for (at, expected) in [(9_999, LinkState::Online), (10_000, LinkState::Offline)] {
         let mut world = World::with([quiet("b")]);

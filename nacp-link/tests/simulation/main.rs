@@ -25,6 +25,7 @@ mod plan;
 mod policy;
 mod run;
 mod settle;
+mod slow;
 mod terms;
 
 use nacp_test_support::seeds::{Sweep, replayed_seed, violation_of};

@@ -25,7 +25,7 @@ pub use crate::dice::Dice;
 pub use hand::{Hand, ack};
 pub use site::{Serve, Site};
 pub use text::{app, id, payload, text_of};
-pub use way::{CLOSES, Crossing, Intake, KILLS, Way};
+pub use way::{Bottleneck, CLOSES, Crossing, Intake, KILLS, Way};
 pub use wire::{End, Stop, Wire};
 
 /// The wall clock at the start of every world, in milliseconds since 1970.

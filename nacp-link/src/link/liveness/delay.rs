@@ -1,5 +1,6 @@
-//! Behind a gateway: distinguishes a message that a slow transfer delays from a lost one (specification, section 4.8).
+//! Distinguishes a message that a slow route delays from one that is lost or ignored (specification, section 4.8).
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use nacp_proto::MessageId;
@@ -10,16 +11,21 @@ use crate::link::context::Context;
 use crate::out::Out;
 use crate::peer::{Peer, is_within};
 
+/// An app that talks, but does not acknowledge the oldest message, goes offline after so many ACK timeouts.
+const MAX_TIMEOUTS: u32 = 12;
+
 #[derive(Debug, Default)]
 pub(super) struct Delay {
+    /// The oldest unacknowledged message, and when it was first found overdue.
+    overdue: Option<(MessageId, Instant)>,
     /// When the gateway last reported a slow transfer on the app's connection.
     receipt: Option<Instant>,
-    /// When the last marker was sent.
+    /// When a marker was last sent.
     marked: Option<Instant>,
-    /// The id of the markers that follow the overdue record at this place.
-    marker: Option<(MessageId, Place)>,
-    /// Whether a marker has arrived although that record has not.
-    is_overtaken: bool,
+    /// The marker that is on its way, and when it was first sent.
+    marker: Option<(MessageId, Instant)>,
+    /// The last ones that have arrived. Their responses, and the ACKs of their copies, may still follow.
+    arrived: VecDeque<(MessageId, Instant)>,
 }
 
 impl Liveness {
@@ -34,7 +40,29 @@ impl Liveness {
         delay.is_some_and(|delay| is_within(delay.receipt, window, now))
     }
 
-    /// Returns whether a slow transfer on either connection explains the timeout that has expired.
+    /// Returns until when the app's messages explain the timeout that has expired: the ACK may wait in a queue, behind them or
+    /// behind ours. `oldest` is the oldest record that has left.
+    pub(crate) fn excused_until(
+        &mut self,
+        cx: &Context,
+        oldest: Option<&MessageId>,
+        now: Instant,
+    ) -> Option<Instant> {
+        let timeout = cx.config.ack_timeout;
+        let keeps_original_rule =
+            cx.config.is_strict() || cx.config.legacy.ignores_progress || cx.session.is_foreign();
+        if keeps_original_rule || !is_within(self.heard, timeout, now) {
+            return None;
+        }
+        let oldest = oldest.or(self.heartbeat.awaited())?;
+        let overdue = &mut self.delay.get_or_insert_default().overdue;
+        overdue.take_if(|(known, _)| known != oldest);
+        let (_, since) = overdue.get_or_insert_with(|| (oldest.clone(), now));
+        let last = since.checked_add(timeout.saturating_mul(MAX_TIMEOUTS - 1))?;
+        Some(self.heard?.checked_add(timeout)?.min(last)).filter(|until| now < *until)
+    }
+
+    /// Behind a gateway: returns whether a slow transfer on either connection explains the timeout that has expired.
     pub(crate) fn is_delayed(
         &self,
         cx: &Context,
@@ -55,32 +83,38 @@ impl Liveness {
     pub(crate) fn is_lost(
         &mut self,
         cx: &Context,
-        place: Place,
+        (place, submitted): (Place, Instant),
         route: &mut Peer,
         out: &mut Out,
     ) -> bool {
-        let delay = self.delay.get_or_insert_default();
-        let known = delay.marker.take().filter(|(_, marked)| *marked == place);
-        delay.is_overtaken &= known.is_some();
-        // A gateway keeps a heartbeat in order if its id has a place.
-        let (id, _) = delay
-            .marker
-            .insert(known.unwrap_or_else(|| (out.id_at(place), place)));
-        if !delay.is_overtaken && !is_within(delay.marked, cx.config.ack_timeout, out.now()) {
-            delay.marked = Some(out.now());
+        let (delay, now) = (self.delay.get_or_insert_default(), out.now());
+        if (delay.arrived.back()).is_some_and(|(_, sent)| submitted < *sent) {
+            return true;
+        }
+        if !is_within(delay.marked, cx.config.ack_timeout, now) {
+            delay.marked = Some(now);
+            // A gateway keeps a heartbeat in order if its id has a place.
+            let (id, _) = delay.marker.get_or_insert_with(|| (out.id_at(place), now));
             let message = out.message(id.clone(), &cx.app, heartbeat::request(out));
             route.send_encoded(message.encode(), out);
         }
-        delay.is_overtaken
+        false
     }
 
     /// Handles an ACK or a response that nothing else waits for. Returns `false` unless it is for a marker.
-    pub(crate) fn marker_arrived(&mut self, id: &MessageId) -> bool {
+    pub(crate) fn marker_arrived(&mut self, cx: &Context, id: &MessageId, out: &mut Out) -> bool {
         let Some(delay) = &mut self.delay else {
             return false;
         };
-        let is_marker = delay.marker.as_ref().is_some_and(|(own, _)| own == id);
-        delay.is_overtaken |= is_marker;
-        is_marker
+        if let Some(marker) = delay.marker.take_if(|(own, _)| own == id) {
+            if delay.arrived.len() == MAX_TIMEOUTS as usize {
+                delay.arrived.pop_front();
+            }
+            delay.arrived.push_back(marker);
+            // A lost record is replayed without a further wait.
+            self.postponed_until = Some(out.now());
+            out.touch(cx.key);
+        }
+        delay.arrived.iter().any(|(own, _)| own == id)
     }
 }

@@ -54,6 +54,10 @@ impl Heartbeat {
         (self.next, self.pending) = (next, None);
     }
 
+    pub(super) fn awaited(&self) -> Option<&MessageId> {
+        Some(&self.pending.as_ref()?.id)
+    }
+
     pub(super) fn handle_ack(&mut self, id: &MessageId) {
         if let Some(pending) = self.pending.as_mut().filter(|pending| pending.id == *id) {
             pending.is_acknowledged = true;
@@ -187,6 +191,10 @@ impl Liveness {
     pub(crate) fn is_challenging(&self) -> bool {
         let pending = self.heartbeat.pending.as_ref();
         pending.is_some_and(|pending| pending.is_challenge)
+    }
+
+    pub(crate) fn has_heard_since_heartbeat(&self) -> bool {
+        self.heard > self.heartbeat.last_sent
     }
 
     pub(crate) fn hurry_challenge(&mut self) {

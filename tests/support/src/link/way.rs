@@ -31,6 +31,10 @@ pub struct Way {
     pub room: usize,
     /// Bytes in a millisecond; control messages take no time.
     pub speed: usize,
+    /// A slow path behind the transport. It takes the place of `room` and `speed`.
+    pub bottleneck: Option<Bottleneck>,
+    /// When the bottleneck has carried all that it holds.
+    busy_until: Option<Instant>,
     /// How many messages may still arrive. The others are held back.
     pub passes: usize,
     /// Whether what leaves from now on is lost, and nobody is told.
@@ -43,6 +47,20 @@ pub struct Way {
     pub(super) line: VecDeque<Flight>,
     pub(super) closing: Option<Close>,
     is_finished: bool,
+}
+
+/// The buffers of sockets and routers, and the bandwidth at which they drain. Nothing overtakes in them.
+#[derive(Debug, Clone, Copy)]
+pub struct Bottleneck {
+    pub bytes_per_second: u64,
+    /// The transport accepts a message while fewer bytes than this wait.
+    pub buffer: u64,
+}
+
+impl Bottleneck {
+    const fn time_of(self, bytes: u64) -> Duration {
+        Duration::from_micros(bytes * 1_000_000 / self.bytes_per_second)
+    }
 }
 
 #[derive(Debug)]
@@ -86,6 +104,8 @@ pub const CLOSES: &str = "closes";
 
 /// How long a slow line shows no sign of life.
 const SIGN: Duration = ms(500);
+/// The payload of one TCP packet.
+const PACKET: u64 = 1448;
 
 impl Crossing {
     /// The good message that it is.
@@ -105,6 +125,8 @@ impl Way {
             jitter: 0,
             room: usize::MAX,
             speed: usize::MAX,
+            bottleneck: None,
+            busy_until: None,
             passes: usize::MAX,
             swallows: false,
             outbox: [const { VecDeque::new() }; 2],
@@ -136,6 +158,25 @@ impl Way {
         let moment = u64::try_from(at.as_micros()).unwrap();
         let part = Dice::new(self.jitter ^ moment).roll(1000);
         self.delay + self.delay * u32::try_from(part).unwrap() / 1000
+    }
+
+    fn is_congested(&self, now: Instant) -> bool {
+        let both = self.bottleneck.zip(self.busy_until);
+        both.is_some_and(|(it, until)| until >= now + it.time_of(it.buffer))
+    }
+
+    /// Returns when the parts of a message leave the bottleneck, and when its end does.
+    fn queue(&mut self, bytes: u64, now: Instant) -> (Vec<Instant>, Instant) {
+        let Some(bottleneck) = self.bottleneck else {
+            return (Vec::new(), now);
+        };
+        let start = self.busy_until.map_or(now, |until| until.max(now));
+        let end = start + bottleneck.time_of(bytes);
+        self.busy_until = Some(end);
+        // More frequent parts would only slow the simulation down.
+        let step = bottleneck.time_of(PACKET).max(SIGN / 4);
+        let parts = (1..).map(|count| start + step * count);
+        (parts.take_while(|at| *at < end).collect(), end)
     }
 
     /// Takes the first bulk message as far as the line is fast. What came of that.
@@ -256,6 +297,9 @@ impl World {
     pub(super) fn take_one(&mut self, wire: usize, from: usize) -> bool {
         let now = self.now;
         let way = &mut self.wires[wire].ways[from];
+        if way.is_congested(now) {
+            return false;
+        }
         let lane = if let Some(bytes) = way.outbox[0].pop_front() {
             (Lane::Control, bytes)
         } else {
@@ -308,11 +352,19 @@ impl World {
         if way.swallows {
             return;
         }
-        let before = way.line.back().map_or(now, |flight| flight.at);
-        let at = (now + way.travel(at)).max(before);
-        self.launched += 1;
-        let order = self.launched;
-        way.line.push_back(Flight { at, order, parcel });
+        let (parts, end) = match &parcel {
+            Parcel::Message(bytes, _) => way.queue(bytes.len() as u64, now),
+            Parcel::Part | Parcel::End => (Vec::new(), now),
+        };
+        let travel = way.travel(at);
+        let parts = parts.into_iter().map(|leaves| (leaves, Parcel::Part));
+        for (leaves, parcel) in parts.chain([(end, parcel)]) {
+            let before = way.line.back().map_or(now, |flight| flight.at);
+            let at = (leaves + travel).max(before);
+            self.launched += 1;
+            let order = self.launched;
+            way.line.push_back(Flight { at, order, parcel });
+        }
     }
 
     fn arrive(&mut self, wire: usize, to: usize, parcel: Parcel) {

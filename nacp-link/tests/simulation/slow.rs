@@ -1,0 +1,200 @@
+//! Paths that are slow, but never fail. No link goes offline there, and nothing is sent twice (specification, section 4.8).
+//!
+//! Only one pair of apps has traffic, because a link that hears nothing behind another link's burst may time out.
+
+use std::time::Duration;
+
+use nacp_link::{Config, Event, MessageReport, OverflowPolicy, Token};
+use nacp_test_support::link::{Bottleneck, Dice, Serve, World, app, ms, secs};
+use nacp_test_support::seeds::Sweep;
+
+const FULL_SEEDS: u64 = 60;
+
+/// The longest queue of one direction, in seconds. An ACK can wait in both, and within twelve timeouts.
+const MAX_QUEUE: u64 = 50;
+
+/// The links are online by then, and the traffic begins.
+const START: Duration = Duration::from_secs(5);
+
+const NAMES: [&str; 3] = ["a", "b", "g"];
+
+struct Path {
+    world: World,
+    dice: Dice,
+    /// The bytes per second of the slowest direction, after any fall.
+    slowest: u64,
+    calls: Vec<(usize, Token)>,
+    /// The events that each app has emitted.
+    emitted: [usize; 2],
+    /// With a round trip of over a second, an introduction is repeated, and the app cannot tell that its response was not lost.
+    replayed_at_start: u64,
+}
+
+fn replayed(world: &mut World) -> u64 {
+    let mut total = 0;
+    for site in 0..world.sites.len() {
+        let links = NAMES.map(|of| world.node(site).link(&app(of)));
+        total += links
+            .iter()
+            .flatten()
+            .map(|link| link.replayed)
+            .sum::<u64>();
+    }
+    total
+}
+
+impl Path {
+    fn new(seed: u64, overflow: OverflowPolicy) -> Self {
+        let mut dice = Dice::new(seed);
+        let has_gateway = dice.one_in(2);
+        let names = &NAMES[..2 + usize::from(has_gateway)];
+        let config = |name: &&str| {
+            Config::new(app(name))
+                .overflow(overflow)
+                .is_gateway(*name == "g")
+        };
+        let mut world = World::with(names.iter().map(config));
+        world.is_logged = false;
+        let pairs: &[_] = if has_gateway {
+            &[(0, 2), (1, 2)]
+        } else {
+            &[(0, 1)]
+        };
+        for (from, to) in pairs {
+            let wire = world.link(*from, *to);
+            world.set_delay(wire, ms(dice.pick(&[5, 50, 300])));
+        }
+        for site in 0..2 {
+            world.sites[site].serve = Serve::Echo;
+            world.subscribe(site, NAMES[1 - site], "news");
+        }
+        world.advance_to(START);
+        Self {
+            replayed_at_start: replayed(&mut world),
+            world,
+            dice,
+            slowest: u64::MAX,
+            calls: Vec::new(),
+            emitted: [0; 2],
+        }
+    }
+
+    /// Gives each direction a bottleneck or none. Returns the directions whose rate is to fall tenfold.
+    fn narrow(&mut self) -> Vec<(usize, usize)> {
+        let mut falling = Vec::new();
+        let first = self.dice.roll(2 * self.world.wires.len());
+        for index in 0..2 * self.world.wires.len() {
+            if index != first && self.dice.one_in(3) {
+                continue;
+            }
+            let (rate, falls) = (self.dice.pick(&[2_000, 4_000, 16_000]), self.dice.one_in(4));
+            self.world.wires[index / 2].ways[index % 2].bottleneck = Some(Bottleneck {
+                bytes_per_second: if falls { 10 * rate } else { rate },
+                buffer: rate * self.dice.pick(&[1, 15, MAX_QUEUE]) / self.world.wires.len() as u64,
+            });
+            self.slowest = self.slowest.min(rate);
+            falling.extend(falls.then_some((index / 2, index % 2)));
+        }
+        falling
+    }
+
+    /// Sends calls, signals or events for up to a minute of the path's time.
+    fn burst(&mut self) {
+        let (from, kind) = (self.dice.roll(2), self.dice.roll(3));
+        let size = self.dice.pick(&[100, 2_000, 2_000, 30_000]);
+        let bytes = self.slowest * self.dice.pick(&[1, 15, 30, 60]);
+        let label = "x".repeat(size);
+        for _ in 0..(bytes / size as u64).clamp(1, 300) {
+            match kind {
+                0 => self
+                    .calls
+                    .push((from, self.world.request(from, NAMES[1 - from], &label))),
+                1 => self
+                    .calls
+                    .push((from, self.world.signal(from, NAMES[1 - from], &label))),
+                _ => self.emitted[from] += self.world.emit(from, "news", &label).len(),
+            }
+        }
+    }
+
+    fn check(&mut self) {
+        for site in 0..2 {
+            assert_eq!(self.world.changes(site, NAMES[1 - site]).len(), 1);
+            let events = self.world.sites[site].events.iter();
+            let received = events.filter(|(_, it)| matches!(it, Event::Notified { .. }));
+            assert_eq!(
+                received.count(),
+                self.emitted[1 - site],
+                "every event arrives"
+            );
+        }
+        for site in 0..self.world.sites.len() {
+            for of in NAMES {
+                let changes = self.world.changes(site, of);
+                assert!(
+                    changes.len() <= 1,
+                    "a slow link stays online: {} to {of}, {changes:?}",
+                    NAMES[site]
+                );
+            }
+            for kind in [
+                MessageReport::AckWarning,
+                MessageReport::AckError,
+                MessageReport::ResponseError,
+            ] {
+                let mut warnings = self.world.reported(site, kind);
+                // The second ACK of a replay at the start has no consumer.
+                warnings.retain(|(at, _)| self.replayed_at_start == 0 || *at >= START.as_millis());
+                assert_eq!(warnings, [], "a slow link causes no warning: {kind:?}");
+            }
+        }
+        let replayed = replayed(&mut self.world) - self.replayed_at_start;
+        assert_eq!(replayed, 0, "a path without faults causes no replay");
+        for (site, token) in &self.calls {
+            let outcome = self.world.outcome(*site, *token);
+            assert!(
+                outcome == "delivered" || outcome.starts_with("ok "),
+                "every message arrives: {outcome}"
+            );
+        }
+    }
+}
+
+fn run(seed: u64, overflow: OverflowPolicy) -> Path {
+    let mut path = Path::new(seed, overflow);
+    let falling = path.narrow();
+    for _ in 0..=path.dice.roll(4) {
+        let pause = path.dice.pick(&[0, 1_000, 20_000, 55_000]) + path.dice.next() % 1_000;
+        path.world.advance(Duration::from_millis(pause));
+        path.burst();
+    }
+    path.world.advance(ms(path.dice.next() % 3_000));
+    for (wire, end) in falling {
+        if let Some(bottleneck) = &mut path.world.wires[wire].ways[end].bottleneck {
+            bottleneck.bytes_per_second /= 10;
+        }
+    }
+    path.world.advance(secs(900));
+    path
+}
+
+#[test]
+fn the_paths_are_slow_enough_to_fail_under_the_original_rule() {
+    let fails = |seed| {
+        run(seed, OverflowPolicy::Strict)
+            .world
+            .changes(0, "b")
+            .len()
+            > 1
+    };
+    assert!((0..FULL_SEEDS).any(fails));
+}
+
+#[test]
+fn every_seed_stays_online_on_a_slow_path() {
+    let mut sweep = Sweep::new(FULL_SEEDS, &[]);
+    for seed in sweep.seeds() {
+        sweep.run(seed, || run(seed, OverflowPolicy::default()).check());
+    }
+    sweep.assert_passed();
+}
