@@ -450,6 +450,9 @@ export interface Options<Api = unknown> {
    * How long a message may stay unacknowledged before the link goes offline; 10 000 by default. It counts from the last progress of a
    * slow transfer, and is multiplied by the unacknowledged MiB up to that message, at most by 8 on a direct connection.
    * There, the message's own size does not count if the peer reports its progress.
+   *
+   * The link also stays online while any message of the peer has arrived within this time, until the oldest message has been
+   * unacknowledged for twelve timeouts. That does not apply to a NASDK app.
    */
   ackTimeout?: number;
   /** The time between heartbeats; 60 000 by default. */

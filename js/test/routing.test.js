@@ -388,14 +388,14 @@ test("receipts in an app's name defer its ACK timeout for as long as they arrive
   assert.equal(await survives(300, () => {}), 9);
 });
 
-test("a message that a gateway has dropped times out despite receipts", async (t) => {
+test("a message that a gateway has dropped times out at the ACK of its marker, despite receipts", async (t) => {
   const { wire, survives } = await unacknowledged(t);
   const markers = () => requestsTo(wire, "NApp.heartbeat").filter(({ to }) => to === "peer");
   assert.equal(await survives(10, () => ack(wire, RECEIPT)), 10);
   // A gateway would let a heartbeat with an unqueued id overtake the message.
   assert.deepEqual(markers().map(({ id }) => id.startsWith("ffffffff-ffff")), [false]);
   ack(wire, markers()[0].id);
-  assert.equal(await survives(300, () => ack(wire, RECEIPT)), 9);
+  assert.equal(await survives(300, () => ack(wire, RECEIPT)), 1);
 });
 
 test("a transfer from the gateway excuses a silent app for one grace period at most", async (t) => {

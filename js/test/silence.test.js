@@ -152,8 +152,8 @@ for (const sender of ["gateway", "peer"]) {
     send(link, 1, 3 * MIB);
     const receipt = () => as(sender, () => ack(wire, RECEIPT));
     assert.deepEqual(await run(45_000, receipt), [undefined, undefined]);
-    // Only the markers of rule 4.8.6, which are an ACK timeout or more apart.
-    assert.equal(heartbeats("peer").length, sender === "peer" ? 3 : 0);
+    // Only the markers of rule 4.8.6, one for each ACK timeout.
+    assert.equal(heartbeats("peer").length, sender === "peer" ? 4 : 0);
     receipt();
     assert.deepEqual(await run(15_000), [12_500, 14_500]);
   });
@@ -201,10 +201,16 @@ test("4.8.5: a request waits behind the uploads of other links while the socket 
   assert.deepEqual(await run(59_000, drain), [undefined, undefined]);
 });
 
-test("9.2.10: without receipts, as across a fabric, an upload has 10 s for each MiB while its app answers the checks", async (t) => {
+test("9.2.10: without receipts, as across a fabric, an upload has twelve timeouts while its app answers the checks", async (t) => {
   const { link, run, answer } = await setUp(t, true);
   send(link, 1, 3.5 * MIB);
-  assert.deepEqual(await run(45_000, () => ["gateway", "peer"].forEach(answer)), [40_000, undefined]);
+  assert.deepEqual(await run(125_000, () => ["gateway", "peer"].forEach(answer)), [120_000, undefined]);
+});
+
+test("9.2.10: without receipts, an upload of more than 12 MiB has 10 s for each while its app answers the checks", async (t) => {
+  const { link, run, answer } = await setUp(t, true);
+  send(link, 1, 13.5 * MIB);
+  assert.deepEqual(await run(145_000, () => ["gateway", "peer"].forEach(answer)), [140_000, undefined]);
 });
 
 test("4.8.7: the timeout of a check through a gateway counts from the app's latest message", async (t) => {

@@ -3,7 +3,7 @@
 
 import { Deadline } from "../base/timer.js";
 
-/** Milliseconds until an overdue heartbeat is looked at again, while a transfer may be holding its response up. */
+/** Milliseconds until an overdue heartbeat is looked at again, while a transfer or a queue may be holding its response up. */
 const RECHECK_AFTER = 1000;
 
 /** @typedef {{ id: string, sentAt: number, answered: Promise<boolean>, answer: (isAlive: boolean) => void }} Beat */
@@ -72,11 +72,17 @@ export class Heartbeat {
   /**
    * Resolves with whether the connection answers in time. One that does not is reported as dead.
    * @param {number} limit In milliseconds.
+   * @param {{ isExcusable?: boolean }} [options] Whether messages that arrive after the heartbeat was sent defer the limit.
    */
-  async isAlive(limit) {
-    const { channel } = this.#sender;
-    const { answered, answer } = this.#unanswered ?? this.send();
-    const deadline = new Deadline(() => answer(false), limit);
+  async isAlive(limit, { isExcusable = false } = {}) {
+    const { channel, outbox } = this.#sender;
+    const { sentAt, answered, answer } = this.#unanswered ?? this.send();
+    const expire = () => {
+      const left = isExcusable ? outbox.excuseLeft(sentAt) : 0;
+      if (left > 0) deadline = new Deadline(expire, left);
+      else answer(false);
+    };
+    let deadline = new Deadline(expire, limit);
     const isAlive = await answered;
     deadline.cancel();
     if (isAlive) return true;
@@ -104,10 +110,11 @@ export class Heartbeat {
     this.#timer = new Deadline(() => this.#beat(), delay);
   }
 
-  /** The peer must have answered the last heartbeat when the next one is due, unless a transfer holds the answer up. */
+  /** The peer must have answered the last heartbeat when the next one is due, unless a transfer or a queue holds the answer up. */
   #beat() {
-    if (this.#unanswered && this.#sender.outbox.isDelayed(this.#unanswered.sentAt)) return this.#schedule(RECHECK_AFTER);
-    if (this.#unanswered) return this.#events.ondead("heartbeat-timeout");
+    const beat = this.#unanswered;
+    if (beat && this.#sender.outbox.isDelayed(beat.sentAt, beat.sentAt + this.#napp.options.heartbeatInterval)) return this.#schedule(RECHECK_AFTER);
+    if (beat) return this.#events.ondead("heartbeat-timeout");
     this.send();
     this.#events.onbeat();
   }

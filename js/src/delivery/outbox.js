@@ -16,6 +16,8 @@ const SOCKET_POLL = 2000;
 const RELAY_POLL = 250;
 /** The least milliseconds between a look and the one that finds a record overdue. */
 const MIN_LOOK = 1000;
+/** An app that talks, but does not acknowledge the oldest message, goes offline after so many ACK timeouts. */
+const MAX_TIMEOUTS = 12;
 
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
@@ -99,11 +101,25 @@ export class Outbox {
     return [...this.#records.values()].filter(({ t, isWanted }) => t !== undefined && isWanted);
   }
 
-  /** Whether a transfer may be delaying the response to a message. The ACK timeout still ends a connection on which it has stopped. */
-  isDelayed(sentAt) {
+  /**
+   * Whether a transfer or a queue may be delaying the response to a message. The ACK timeout still ends a connection on which it has stopped.
+   * @param {number} sentAt
+   * @param {number} dueAt When the response was due.
+   */
+  isDelayed(sentAt, dueAt) {
     if (!this.#channel) return false;
-    const oldest = this.#oldest;
-    return performance.now() - this.#movedAt({ sentAt, end: oldest?.end ?? -Infinity }) < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+    const [oldest, now] = [this.#oldest, performance.now()];
+    if (now < this.#excusedUntil(dueAt)) return true;
+    return now - this.#movedAt({ sentAt, end: oldest?.end ?? -Infinity }) < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+  }
+
+  /**
+   * Returns for how many more milliseconds the messages that have arrived since a heartbeat was sent excuse its answer.
+   * @param {number} sentAt
+   */
+  excuseLeft(sentAt) {
+    if (!this.#channel || this.#talkedAt <= sentAt) return 0;
+    return Math.max(this.#excusedUntil(sentAt + this.ackTimeout) - performance.now(), 0);
   }
 
   /** The peer, or its gateway in its name, has reported that a slow transfer advances. */
@@ -127,8 +143,7 @@ export class Outbox {
     const askedAt = performance.now() + limit - this.ackTimeout;
     if (!this.#probe || this.#probe.askedAt <= askedAt) return;
     this.#probe.askedAt = askedAt;
-    this.#watch?.cancel();
-    this.#watch = new Deadline(this.#look, Math.min(limit, this.#lookInterval));
+    this.#lookWithin(limit);
   }
 
   /** Times the awaited heartbeat from the peer's latest message, because its ACK may wait behind a transfer. */
@@ -136,7 +151,7 @@ export class Outbox {
     if (this.#probe) this.#probe.isExtended = true;
   }
 
-  /** A message of the peer has arrived. */
+  /** A message of the peer has arrived on this route. */
   handleMessage() {
     if (this.#channel?.gateway) this.#heardAt = this.#flow.heardAt;
     if (this.#probe?.isExtended) this.#probe.sentAt = performance.now();
@@ -174,7 +189,7 @@ export class Outbox {
       this.#flow?.confirm(this.#probe);
       this.#probe = undefined;
     }
-    if (this.#marker && id === this.#marker.id) this.#marker.hasArrived = true;
+    if (this.#marker && id === this.#marker.id) this.#handleMarker();
     const record = this.#records.get(id);
     if (!record) return;
     if (!reason && this.#out.has(record)) this.#confirm(record);
@@ -364,6 +379,11 @@ export class Outbox {
     this.#startWatch();
   }
 
+  #lookWithin(delay) {
+    this.#watch?.cancel();
+    this.#watch = new Deadline(this.#look, Math.min(delay, this.#lookInterval));
+  }
+
   #startWatch() {
     if (this.#watch) return;
     this.#flow?.lookAtSending();
@@ -390,21 +410,48 @@ export class Outbox {
     const [flow, channel] = [this.#flow, this.#channel];
     const sending = Math.max(flow.lookAtSending(), flow.approachedAt(end));
     if (!channel.gateway) return Math.max(sending, flow.receivedAt, this.#advancedAt);
+    if (this.#marker?.hasArrived) return -Infinity;
     const [record] = this.#out.keys();
     if (channel.written - channel.unsent < record?.relayEnd) this.#relayedAt = performance.now();
     // The gateway's connection says nothing of the app, so the traffic of others must not excuse a silent one for ever.
     const shared = Math.max(flow.hasPassed(end) ? -Infinity : sending, flow.isReceiving ? flow.receivedAt : -Infinity);
-    const excused = Math.max(Math.min(shared, Math.max(sentAt, this.#relayedAt) + this.grace), this.#advancedAt);
-    return this.#marker?.hasArrived ? excused : Math.max(excused, this.#receiptAt);
+    return Math.max(Math.min(shared, Math.max(sentAt, this.#relayedAt) + this.grace), this.#advancedAt, this.#receiptAt);
   }
 
-  /** Sends a marker after the oldest record while receipts defer its timeout. If the marker arrives first, the gateway has dropped it. */
+  /**
+   * Returns until when the app's messages excuse an ACK or a response, which may wait in a queue, behind them or behind ours.
+   * @param {number} dueAt
+   */
+  #excusedUntil(dueAt) {
+    if (this.#marker?.hasArrived || this.ackTimeout === Infinity) return -Infinity;
+    const last = Math.max(dueAt, this.#advancedAt + this.ackTimeout) + (MAX_TIMEOUTS - 1) * this.ackTimeout;
+    return Math.min(this.#talkedAt + this.ackTimeout, last);
+  }
+
+  /** When a native app last showed that it is alive. A foreign one keeps the original rule. */
+  get #talkedAt() {
+    if (this.#peer.link === undefined) return -Infinity;
+    return this.#channel.gateway ? this.#heardAt : this.#flow.heardAt;
+  }
+
+  /** The record has been lost, so nothing defers its timeout any more. */
+  #handleMarker() {
+    this.#marker.hasArrived = true;
+    this.#lookWithin(0);
+  }
+
+  /** Sends a marker after the oldest record while the app defers its timeout. If the marker arrives first, the gateway has dropped it. */
   #mark(now) {
     const [[record, sentAt] = []] = this.#out;
-    if (!record || now - this.#receiptAt >= this.ackTimeout || now - Math.max(sentAt, this.#markedAt) < this.ackTimeout) return;
+    const isDeferred = this.#channel.gateway && now - Math.max(this.#receiptAt, this.#talkedAt) < this.ackTimeout;
+    if (!record || !isDeferred || now < this.#markDue(sentAt)) return;
     this.#markedAt = now;
     this.#marker ??= { ...this.encodeMarker(), record, hasArrived: false };
     this.#write(this.#marker.bytes);
+  }
+
+  #markDue(sentAt) {
+    return Math.max(sentAt, this.#markedAt) + this.ackTimeout;
   }
 
   /** Transfers out of socket buffers, and from a gateway to the app, are invisible here. They get one timeout for each MiB. */
@@ -438,14 +485,16 @@ export class Outbox {
     const oldest = this.#oldest;
     if (!oldest || !this.#channel) return;
     const movedAt = Math.max(oldest.sentAt, this.#movedAt(oldest));
-    const [deadline, probeDeadline, now] = [movedAt + this.#scale(oldest) * this.ackTimeout, this.#probeDeadline, performance.now()];
+    const deadline = Math.max(movedAt + this.#scale(oldest) * this.ackTimeout, this.#excusedUntil(oldest.sentAt + this.ackTimeout));
+    const [probeDeadline, now] = [this.#probeDeadline, performance.now()];
     if (Math.min(deadline, probeDeadline) <= now) {
       if (oldest.record) oldest.record.hasStalled = true;
       return void this.onstalled?.();
     }
     this.#mark(now);
     const checkDue = this.#checkDue(oldest, movedAt);
-    const next = Math.min(Math.max(deadline, now + MIN_LOOK), probeDeadline, checkDue > now ? checkDue : Infinity);
+    const upcoming = [checkDue, this.#channel.gateway ? this.#markDue(oldest.sentAt) : Infinity].filter((at) => at > now);
+    const next = Math.min(Math.max(deadline, now + MIN_LOOK), probeDeadline, ...upcoming);
     this.#watch = new Deadline(this.#look, Math.min(next - now, this.#lookInterval));
     if (checkDue > now) return;
     this.#checkedAt = now;

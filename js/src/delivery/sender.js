@@ -3,8 +3,9 @@
 
 import { FULL } from "../transport/channel.js";
 import { frames } from "../wire/frames.js";
-import { RECEIPT, unqueuedId } from "../wire/ids.js";
+import { RECEIPT, SIGN_OF_LIFE, unqueuedId } from "../wire/ids.js";
 import { PROTOCOL } from "../base/limits.js";
+import { LULL } from "./lull.js";
 import { Outbox } from "./outbox.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
@@ -47,6 +48,8 @@ export class Sender {
   #channel;
   /** @type {string[]} Received messages that have not been acknowledged yet. */
   #acks = [];
+  /** @type {number | undefined} Since when the peer's messages have arrived, and none of ours has been sent. */
+  #silentSince;
   #napp;
   #link;
   #largest;
@@ -111,7 +114,7 @@ export class Sender {
   /** Gives up the connection, and returns it. */
   unbind() {
     const channel = this.#channel;
-    this.#channel = undefined;
+    this.#channel = this.#silentSince = undefined;
     this.outbox.unbind();
     this.#acks = [];
     return channel;
@@ -137,6 +140,7 @@ export class Sender {
     if (this.#link.state === "dropped") return how.settle?.("no-route");
     if (bytes.length > this.#largest()) return how.settle?.("too-large");
     this.#flushAcks();
+    this.#silentSince = undefined;
     // The peer is charged for what it asked for, not for this app's own calls.
     const options = { ...how, t, free: how.serves && this.#link.account.holdMessage(bytes) };
     this.outbox.push(id, bytes, options);
@@ -196,12 +200,30 @@ export class Sender {
    * @param {string} id
    */
   acknowledge(id) {
+    this.#silentSince = undefined;
     if (this.#acks.push(id) === 1) queueMicrotask(() => this.#flushAcks());
   }
 
-  /** Reports that a slow transfer from the peer advances. Behind a full connection that would come too late. */
+  /** Notifies and ACKs earn no ACK, so a series of them gets signs of life. Those that are further apart than the ACK timeout form no queue. */
+  showLife() {
+    const [now, { ackTimeout }] = [performance.now(), this.#napp.options];
+    const waited = now - (this.#silentSince ??= now);
+    if (waited < Math.min(LULL, ackTimeout / 4)) return;
+    this.#silentSince = now;
+    if (waited < ackTimeout) this.#report(SIGN_OF_LIFE);
+  }
+
+  /** Reports that a slow transfer from the peer advances. */
   sendReceipt() {
-    if (this.#link.peer.wire >= 2 && this.#channel && this.#channel.unsent < FULL) this.control("ack", { parentId: RECEIPT });
+    this.#report(RECEIPT);
+  }
+
+  /**
+   * Sends an ACK that settles nothing. Behind a full connection it would come too late.
+   * @param {string} parentId
+   */
+  #report(parentId) {
+    if (this.#link.peer.wire >= 2 && this.#channel && this.#channel.unsent < FULL) this.control("ack", { parentId });
   }
 
   /** One ACK for all that has come since the last; one for each to a foreign app. */

@@ -12,7 +12,7 @@ import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
 import { Holder } from "./holder.js";
-import { CLOSING, RECEIPT } from "../wire/ids.js";
+import { CLOSING, RECEIPT, SIGN_OF_LIFE } from "../wire/ids.js";
 import { Job } from "../jobs/job.js";
 import { Lull } from "../delivery/lull.js";
 import { Multiplexer } from "../streams/multiplexer.js";
@@ -422,9 +422,13 @@ export class Link extends Queries {
     else if (this.state === "online") this.isAlive();
   }
 
-  /** Like `challenge`, after a link behind this gateway has timed out. An upload that has shown no progress since is no excuse. */
+  /**
+   * Like `challenge`, after a link behind this gateway has timed out. An upload that has shown no progress since is no excuse.
+   * Any later message is, because it shows that the connection works.
+   */
   suspect() {
-    this.challenge();
+    if (this.isTransferring(TAKEOVER_PROBE)) this.#check();
+    else if (this.state === "online") this.#heartbeat.isAlive(TAKEOVER_PROBE, { isExcusable: true });
     this.#sender.outbox.hastenProbe(TAKEOVER_PROBE);
   }
 
@@ -651,14 +655,16 @@ export class Link extends Queries {
     channel?.close(reason);
   }
 
-  /** Handles a message of the app. */
-  receive(message) {
+  /** Handles a message of the app. One that another gateway has brought says nothing about the link's route. */
+  receive(message, isOnRoute = true) {
     const { type, id, payload, size } = message;
-    this.#sender.outbox.handleMessage();
     // A predecessor would settle a replay that is lost, or that its successor starts.
     if (this.#current?.isOfOtherInstance(message)) return;
+    if (isOnRoute) this.#sender.outbox.handleMessage();
     if (type === "ack") return this.#acknowledged(message.meta ?? {});
-    if (type !== "notify") {
+    if (type === "notify") {
+      this.#sender.showLife();
+    } else {
       this.#sender.acknowledge(id);
       if (!this.#received.insert(id)) return;
       this.account.set("ids", this.#received.bytes);
@@ -714,6 +720,7 @@ export class Link extends Queries {
   #acknowledged({ parentId, more }) {
     if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
     if (parentId === RECEIPT) return this.#sender.outbox.handleReceipt();
+    if (parentId !== SIGN_OF_LIFE) this.#sender.showLife();
     for (const id of [parentId, ...(more ?? [])]) this.#sender.outbox.take(id);
   }
 

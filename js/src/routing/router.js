@@ -231,7 +231,7 @@ export class Router {
       // The gateway responds in the name of an absent app. The message is replayed when the app returns.
       if (meta?.whyNotOk === "no-route" && !link.acceptsNoRoute(meta.parentId, isUnqueuedId(message.id))) return;
     }
-    if (type === "ack") return link?.receive(message);
+    if (type === "ack") return link?.receive(message, link.channel?.gateway === gateway);
     if (link?.state !== "online") return this.#handleEarly(uplink, message);
     if (link.channel.gateway === gateway || !(link.isNative || this.#needsAdmission(link))) return link.receive(message);
     // A foreign app has replaced the native one. Anything else off the route is stale, and will be replayed on it.
