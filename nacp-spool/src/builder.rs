@@ -69,7 +69,8 @@ impl Builder {
 
     /// Limits the calls in flight to each destination, from 1 to 4,096. The default is 256. A crash repeats at most four times as many.
     ///
-    /// The spool sends fewer while they have 8 MiB, or if the destination would not finish them in half of their timeout.
+    /// The spool sends fewer while they have 8 MiB, if they would queue on a slow link, or if the destination would not finish them in
+    /// half of their timeout.
     pub const fn window(mut self, calls: usize) -> Self {
         self.config.window = calls;
         self
@@ -84,9 +85,12 @@ impl Builder {
         self
     }
 
-    /// Limits each attempt of a call that has no timeout of its own. The default is 60 s. A call that times out is retried.
+    /// Limits each attempt of a call that has no timeout of its own. A call that times out is retried.
+    ///
+    /// The default is 60 s, and 1 s more for each 2 KiB of the record, up to an hour. A limit that you set must cover the transfer too.
     pub const fn timeout(mut self, limit: Duration) -> Self {
         self.config.timeout = limit;
+        self.config.has_own_timeout = true;
         self
     }
 

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+/// The bytes per second at which a large record still arrives within the default timeout.
+const SLOWEST_LINK: u64 = 2 << 10;
+const LONGEST_DEFAULT_TIMEOUT: Duration = Duration::from_secs(3600);
+
 /// What a send does when its destination has reached a cap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
@@ -24,6 +28,8 @@ pub(crate) struct Config {
     pub(crate) window: usize,
     pub(crate) is_ordered: bool,
     pub(crate) timeout: Duration,
+    /// Whether the user has chosen `timeout`, which then applies to records of every size.
+    pub(crate) has_own_timeout: bool,
     pub(crate) sync_interval: Option<Duration>,
     /// The size at which a segment is full, unless `max_bytes` is small.
     pub(crate) segment_bytes: u32,
@@ -41,6 +47,15 @@ impl Config {
     pub(crate) fn segment_limit(&self) -> u32 {
         let share = (self.max_bytes / 16).max(64 << 10);
         u32::try_from(share).map_or(self.segment_bytes, |it| it.min(self.segment_bytes))
+    }
+
+    /// A record that cannot cross its link within the timeout would be sent again for ever.
+    pub(crate) fn timeout_for(&self, len: u32) -> Duration {
+        if self.has_own_timeout {
+            return self.timeout;
+        }
+        let transfer = Duration::from_secs(u64::from(len) / SLOWEST_LINK);
+        (self.timeout + transfer).min(LONGEST_DEFAULT_TIMEOUT)
     }
 
     pub(crate) const fn calls_in_flight(&self) -> usize {
@@ -62,10 +77,27 @@ impl Default for Config {
             window: 256,
             is_ordered: false,
             timeout: Duration::from_secs(60),
+            has_own_timeout: false,
             sync_interval: None,
             segment_bytes: 4 << 20,
             min_reserve: 32 << 10,
             timed_retries: 1024,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_timeout_grows_with_the_record() {
+        let mut config = Config::default();
+        let seconds = |config: &Config| {
+            [2_047, 1 << 20, 256 << 20].map(|len| config.timeout_for(len).as_secs())
+        };
+        assert_eq!(seconds(&config), [60, 572, 3600]);
+        config.has_own_timeout = true;
+        assert_eq!(seconds(&config), [60; 3]);
     }
 }

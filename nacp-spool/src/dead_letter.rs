@@ -25,7 +25,8 @@ pub struct DeadLetter {
     pub name: String,
     /// The argument. That of a service's method is a map of its parameters.
     pub argument: Payload,
-    /// The first 1,024 bytes of the error that it failed with, or only its size if the response had over 64 KiB.
+    /// The first 1,024 bytes of the error that it failed with, or only its size if the response had over 64 KiB. Once the errors of a
+    /// destination take a quarter of `max_bytes`, only the first 32 bytes.
     pub error: String,
     pub(crate) store: u64,
     pub(crate) place: Place,

@@ -32,6 +32,9 @@ pub(crate) trait Disk: Send {
     /// Makes a file's contents and length durable. After an error, a later sync covers only what has been written again.
     fn sync(&mut self, name: &str) -> io::Result<()>;
 
+    /// Fails with `NotFound` if what has been written to a file is no longer found under its name. A sync checks that too.
+    fn check_name(&mut self, name: &str) -> io::Result<()>;
+
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
     /// Makes the creation and removal of files durable.

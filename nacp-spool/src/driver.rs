@@ -51,16 +51,20 @@ pub(crate) async fn start(
     config: Config,
     hooks: Hooks,
 ) -> Result<Handle, OpenErrorKind> {
-    let core = open(path, &config).await?;
-    let (state, watched) = watch::channel(State::new(core.status()));
+    let mut core = open(path, &config).await?;
+    let (state, watched) = watch::channel(State::default());
+    state.send_modify(|state| state.depth.apply(core.take_changes()));
+    let links = app.watch_links();
+    let gateways = app.links().into_iter().filter(|link| link.is_gateway);
+    let inputs = gateways.map(|link| Input::Online(link.app, true)).collect();
     let inbox = Arc::new(Inbox::default());
     let handle = Handle::new(&app, &inbox, watched, hooks.headers.is_some());
     let driver = Driver {
-        links: Some(app.watch_links()),
+        links: Some(links),
         reporter: Reporter::new(&app, path),
         calls: Calls::new(app, hooks),
         timer: Box::pin(sleep(Duration::ZERO)),
-        inputs: Vec::new(),
+        inputs,
         inbox,
         state,
     };
@@ -123,7 +127,8 @@ impl Driver {
     /// Returns the number of sends that it has settled.
     fn apply(&mut self, output: Output) -> usize {
         self.state.send_modify(|state| {
-            (state.status, state.closed) = (output.status, output.closed);
+            state.depth.apply(output.changes);
+            state.closed = output.closed;
         });
         let mut settled = 0;
         for effect in output.effects {
@@ -134,13 +139,18 @@ impl Driver {
                 }
                 Effect::Call(attempt) => self.calls.push(attempt),
                 Effect::Recall(lane) => self.calls.recall(lane, &mut self.inputs),
+                Effect::Inquire(lane, to) => {
+                    let queued = self.calls.queued(&to);
+                    self.inputs
+                        .extend(queued.map(|bytes| Input::Queued(lane, bytes)));
+                }
                 Effect::Notify(destination, notice) => {
                     self.reporter.report(now(), destination.as_ref(), &notice);
                 }
             }
         }
         output.replies.into_iter().for_each(|reply| reply());
-        self.reporter.publish(&self.state.borrow().status);
+        self.reporter.publish(&self.state.borrow().depth.totals);
         settled
     }
 

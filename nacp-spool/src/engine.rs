@@ -2,35 +2,43 @@
 //!
 //! The `handle_*` methods only change memory. [`Engine::advance`] then does what they have made due, so that they share its syncs.
 
-use std::collections::{BTreeMap, VecDeque};
+mod lanes;
+mod managing;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::io;
 use std::time::{Duration, Instant};
 
 use nacp::AppId;
 
+use self::lanes::Lanes;
 use crate::config::Config;
-use crate::dead_letter::{DeadLetter, Listing, Page};
 use crate::disk::Disk;
 use crate::effect::{Effect, Notice, Outcome, Ticket};
 use crate::error::{OpenErrorKind, SendError, StorageError};
 use crate::lane::{Context, Lane, Space};
 use crate::log::{Contents, MAX_RECORD_BYTES, Store, stored_len};
 use crate::record::Destination;
-use crate::status::Status;
+use crate::schedule::{Congestion, Verdict};
+use crate::status::Changes;
 
 /// Removals are saved this long after the first, unless there are many. So a steady sender writes one more page each second.
 const SAVE_DELAY: Duration = Duration::from_secs(1);
+
+/// New records enter the tally this long after the first. Most are delivered by then, and cost no write of it.
+const TALLY_DELAY: Duration = Duration::from_secs(60);
 
 /// With more destinations than this, an empty one keeps no file.
 const KEPT_OPEN: usize = 8;
 
 pub(crate) struct Engine<T> {
     cx: Context<T>,
-    /// By the number of their store.
-    lanes: BTreeMap<u64, Lane<T>>,
-
-    routes: BTreeMap<Destination, u64>,
+    lanes: Lanes<T>,
+    /// The lanes with records that are confirmed but not synced.
+    unsynced: BTreeSet<u64>,
     next_save: Option<Instant>,
     next_sync: Option<Instant>,
+    next_tally: Option<Instant>,
     /// Whether the last send has found the disk full.
     is_disk_full: bool,
     has_new_sends: bool,
@@ -44,25 +52,41 @@ impl<T: Ticket> Engine<T> {
         config: Config,
         seed: u64,
     ) -> Result<Self, OpenErrorKind> {
-        let Contents { mut volume, stores } = Contents::load(disk, &config, seed)?;
+        let Contents {
+            mut volume,
+            mut stores,
+            vanished,
+        } = Contents::load(disk, &config, seed)?;
+        let has_lost_marker = !volume.has_marker() && (volume.has_reserve() || !stores.is_empty());
         volume.claim()?;
-        let effects = VecDeque::new();
+        (stores.iter_mut()).for_each(|(_, store)| store.raise_tally(&mut volume));
         let mut this = Self {
             cx: Context {
                 now,
                 config,
                 volume,
-                effects,
+                effects: VecDeque::new(),
+                congestion: Congestion::default(),
+                has_gateway: false,
             },
-            lanes: BTreeMap::new(),
-            routes: BTreeMap::new(),
+            lanes: Lanes::new(),
+            unsynced: BTreeSet::new(),
             // What a killed process has written is synced at once.
             next_save: Some(now),
             next_sync: None,
+            next_tally: (!stores.is_empty()).then(|| now + SAVE_DELAY),
             is_disk_full: false,
             has_new_sends: false,
             is_delivering: true,
         };
+        if has_lost_marker {
+            let error = io::Error::other(
+                "the spool's marker is missing, so records may have been deleted with it",
+            );
+            this.cx
+                .notify(None, Notice::Storage(StorageError::of(error)));
+        }
+        this.cx.notify(None, Notice::Damaged(vanished));
         for (destination, store) in stores {
             this.recover(destination, store)?;
         }
@@ -85,7 +109,7 @@ impl<T: Ticket> Engine<T> {
         cx.notify(destination.as_ref(), Notice::Torn(torn));
         cx.notify(destination.as_ref(), Notice::Damaged(store.take_damaged()));
         match destination {
-            Some(destination) => drop(self.add_lane(destination, store)),
+            Some(destination) => drop(self.lanes.insert(Lane::new(destination, store, &cx.config))),
             None => {
                 let deleted = store.save(&mut cx.volume, false);
                 drop(cx.check(deleted));
@@ -94,17 +118,27 @@ impl<T: Ticket> Engine<T> {
         Ok(())
     }
 
-    fn add_lane(&mut self, destination: Destination, store: Store) -> u64 {
-        let number = store.number();
-        self.routes.insert(destination.clone(), number);
-        let lane = Lane::new(destination, store, &self.cx.config);
-        self.lanes.insert(number, lane);
-        number
+    /// Returns the number of a destination's lane, which it creates if there is none.
+    fn open_lane(&mut self, to: Destination) -> Result<u64, StorageError> {
+        if let Some(number) = self.lanes.number_of(&to) {
+            return Ok(number);
+        }
+        let store = Store::new(&mut self.cx.volume)?;
+        Ok(self.lanes.insert(Lane::new(to, store, &self.cx.config)))
     }
 
-    pub(crate) fn status(&self) -> Status {
-        let mut status = Status::new(self.cx.volume.losses);
-        (self.lanes.values()).for_each(|lane| lane.add_to(&mut status));
+    pub(crate) fn take_changes(&mut self) -> Changes {
+        Changes {
+            losses: self.cx.volume.losses,
+            destinations: self.lanes.take_changes(),
+        }
+    }
+
+    /// Computes what the changes must add up to.
+    #[cfg(test)]
+    pub(crate) fn status(&self) -> crate::Status {
+        let mut status = crate::Status::new(self.cx.volume.losses);
+        self.lanes.iter().for_each(|lane| status.add(lane.status()));
         status
     }
 
@@ -122,33 +156,49 @@ impl<T: Ticket> Engine<T> {
         let limit = self.cx.config.max_bytes.min(MAX_RECORD_BYTES);
         if bytes > limit {
             return Err(SendError::TooLarge { bytes, limit });
+        } else if self.lanes.len() >= Config::MAX_DESTINATIONS
+            && self.lanes.number_of(&to).is_none()
+        {
+            return Err(SendError::TooManyDestinations);
         }
-        let number = match self.routes.get(&to) {
-            Some(number) => *number,
-            None if self.lanes.len() >= Config::MAX_DESTINATIONS => {
-                return Err(SendError::TooManyDestinations);
-            }
-            None => {
-                let store = Store::new(&mut self.cx.volume)?;
-                self.add_lane(to, store)
-            }
-        };
-        self.lanes.get_mut(&number).ok_or(SendError::Closed)
+        let number = self.open_lane(to)?;
+        self.lanes.touch(number).ok_or(SendError::Closed)
+    }
+
+    /// A send has been cancelled, so a smaller one behind it may fit.
+    pub(crate) fn handle_cancelled(&mut self) {
+        for number in self.lanes.select(Lane::has_waiting_sends) {
+            self.lanes.touch(number);
+        }
     }
 
     pub(crate) fn handle_outcome(&mut self, now: Instant, outcome: Outcome) {
         self.schedule_save(now);
-        if let Some(lane) = self.lanes.get_mut(&outcome.key.lane) {
+        if outcome.verdict == Verdict::Dead {
+            self.schedule_tally();
+        }
+        if let Some(lane) = self.lanes.touch(outcome.key.lane) {
             lane.handle_outcome(&mut self.cx, outcome);
+        }
+    }
+
+    /// Takes the answer to an [`Effect::Inquire`].
+    pub(crate) fn handle_queued(&mut self, lane: u64, bytes: u64) {
+        if let Some(lane) = self.lanes.activate(lane) {
+            lane.handle_queued(bytes);
         }
     }
 
     /// Ends the backoff of the destinations that `app` may be.
     pub(crate) fn handle_online(&mut self, app: &AppId, is_gateway: bool) {
-        for lane in self.lanes.values_mut() {
-            if is_gateway || lane.destination().app().is_none_or(|to| to == app) {
-                lane.handle_online();
-            }
+        self.cx.has_gateway |= is_gateway;
+        let may_be =
+            |lane: &Lane<T>| is_gateway || lane.destination().app().is_none_or(|to| to == app);
+        for number in self.lanes.select(may_be) {
+            self.lanes
+                .activate(number)
+                .into_iter()
+                .for_each(Lane::handle_online);
         }
     }
 
@@ -162,16 +212,23 @@ impl<T: Ticket> Engine<T> {
         self.next_save.get_or_insert(now + SAVE_DELAY);
     }
 
+    /// Records have been appended to a queue.
+    fn schedule_tally(&mut self) {
+        self.next_tally.get_or_insert(self.cx.now + TALLY_DELAY);
+    }
+
     /// Does everything that is due. It blocks on the disk.
     pub(crate) fn advance(&mut self, now: Instant) {
         self.cx.now = now;
-        (self.lanes.values_mut()).for_each(|lane| lane.bury(&mut self.cx));
+        self.lanes.begin_turn(now);
+        self.lanes.for_each_active(|lane| lane.bury(&mut self.cx));
         if self.next_save.is_some_and(|at| at <= now) {
             drop(self.save());
         } else if self.is_disk_full && self.has_new_sends {
             // Delivered records may hold the space that these need. What fails here is reported by the next save.
-            for lane in self.lanes.values_mut() {
-                drop(lane.save(&mut self.cx, Space::Full));
+            for number in self.lanes.unsaved.clone() {
+                let lane = self.lanes.activate(number);
+                drop(lane.map(|lane| lane.save(&mut self.cx, Space::Full)));
             }
         }
         self.has_new_sends = false;
@@ -179,23 +236,35 @@ impl<T: Ticket> Engine<T> {
         loop {
             self.admit();
             let losses = self.cx.volume.losses;
-            for lane in self.lanes.values_mut().filter(|_| self.is_delivering) {
-                lane.start_calls(&mut self.cx);
+            if self.is_delivering {
+                self.lanes
+                    .for_each_active(|lane| lane.start_calls(&mut self.cx));
             }
             if self.cx.volume.losses == losses {
                 break;
             }
+            self.lanes.touch_active();
             self.schedule_save(now);
         }
         self.sync_if_due();
+        self.tally_if_due();
+        self.lanes.end_turn(now);
     }
 
     fn admit(&mut self) {
-        for lane in self.lanes.values_mut() {
-            if let Some(written) = lane.admit(&mut self.cx) {
-                self.is_disk_full = written.is_err_and(|error| error.is_disk_full());
-                self.next_save.get_or_insert(self.cx.now + SAVE_DELAY);
+        let mut written = Vec::new();
+        self.lanes.for_each_active(|lane| {
+            if let Some(result) = lane.admit(&mut self.cx) {
+                self.is_disk_full = result.is_err_and(|error| error.is_disk_full());
+                written.push(lane.store().number());
             }
+        });
+        for number in written {
+            self.lanes.touch(number);
+            self.unsynced
+                .extend(self.cx.config.sync_interval.map(|_| number));
+            self.schedule_save(self.cx.now);
+            self.schedule_tally();
         }
     }
 
@@ -203,16 +272,33 @@ impl<T: Ticket> Engine<T> {
         let (now, Some(interval)) = (self.cx.now, self.cx.config.sync_interval) else {
             return;
         };
-        let is_due = self.next_sync.take_if(|at| *at <= now).is_some();
-        for lane in self.lanes.values_mut() {
-            let calls = &mut lane.store_mut().calls;
-            if is_due {
-                let synced = calls.sync(&mut self.cx.volume);
-                drop(self.cx.check(synced));
-            }
-            if calls.has_unsynced_records() {
-                self.next_sync.get_or_insert(now + interval);
-            }
+        if self.next_sync.take_if(|at| *at <= now).is_some() {
+            self.unsynced.retain(|number| {
+                self.lanes.get_mut(*number).is_some_and(|lane| {
+                    let calls = &mut lane.store_mut().calls;
+                    let synced = calls.sync(&mut self.cx.volume);
+                    drop(self.cx.check(synced));
+                    calls.has_unsynced_records()
+                })
+            });
+        }
+        if !self.unsynced.is_empty() {
+            self.next_sync.get_or_insert(now + interval);
+        }
+    }
+
+    fn tally_if_due(&mut self) {
+        if self.next_tally.take_if(|at| *at <= self.cx.now).is_none() {
+            return;
+        }
+        self.raise_tally();
+        self.schedule_save(self.cx.now);
+        self.next_tally = (!self.unsynced.is_empty()).then(|| self.cx.now + TALLY_DELAY);
+    }
+
+    fn raise_tally(&mut self) {
+        for store in self.lanes.stores_mut() {
+            store.raise_tally(&mut self.cx.volume);
         }
     }
 
@@ -223,63 +309,54 @@ impl<T: Ticket> Engine<T> {
             false if self.lanes.len() > KEPT_OPEN => Space::Tight,
             false => Space::Plenty,
         };
+        if space == Space::Full {
+            let all = self.lanes.select(|_| true);
+            self.lanes.unsaved.extend(all);
+        }
         let (cx, mut result, mut has_compacted) = (&mut self.cx, Ok(()), false);
-        for lane in self.lanes.values_mut() {
-            match lane.save(cx, space).and_then(|()| lane.compact(cx, space)) {
+        let numbers = std::mem::take(&mut self.lanes.unsaved);
+        // So the lanes share one write of the tally.
+        for number in &numbers {
+            if let Some(lane) = self.lanes.get_mut(*number) {
+                lane.store_mut().lower_tally(&mut cx.volume);
+            }
+        }
+        for number in numbers {
+            let Some(lane) = self.lanes.activate(number) else {
+                continue;
+            };
+            let compacted = lane.save(cx, space).and_then(|()| lane.compact(cx, space));
+            // An empty lane keeps its file only while there is space.
+            let is_finished = matches!(compacted, Ok(false)) && lane.store().load().records > 0;
+            if lane.is_unused() && compacted.is_ok() {
+                self.lanes.remove(number);
+            } else if !is_finished {
+                self.lanes.unsaved.insert(number);
+            }
+            match compacted {
                 Ok(has_more) => has_compacted |= has_more,
                 Err(error) => result = Err(error),
             }
         }
-        self.lanes.retain(|_, lane| !lane.is_unused());
-        (self.routes).retain(|_, number| self.lanes.contains_key(number));
-        let result = cx.volume.save_losses().and(result);
+        let result = cx.volume.save_marker().and(result);
         self.next_save = (result.is_err() || has_compacted).then(|| cx.now + SAVE_DELAY);
-        cx.check(result)
+        if has_compacted {
+            self.schedule_tally();
+        }
+        self.cx.check(result)
     }
 
     /// Fails the sends that wait for room, and makes everything else durable.
     pub(crate) fn close(&mut self) -> Result<(), StorageError> {
-        let (cx, mut result) = (&mut self.cx, Ok(()));
-        for lane in self.lanes.values_mut() {
-            result = lane.close(cx).and(result);
-        }
-        let result = cx.volume.save_losses().and(result);
-        cx.check(result)
-    }
-
-    pub(crate) fn list_dead(&self) -> Listing {
-        Listing::new(self.lanes.values().map(Lane::store))
-    }
-
-    /// Returns the next page of a listing, which is empty only at its end.
-    pub(crate) fn read_dead(&mut self, rest: &mut Listing) -> Result<Page, StorageError> {
-        while let Some(number) = rest.store() {
-            let store = self.lanes.get_mut(&number).map(Lane::store_mut);
-            let page = rest.read(&mut self.cx.volume, store)?;
-            if !page.is_empty() {
-                return Ok(page);
+        let mut result = Ok(());
+        for number in self.lanes.select(|_| true) {
+            if let Some(lane) = self.lanes.activate(number) {
+                result = lane.close(&mut self.cx).and(result);
             }
         }
-        Ok(Vec::new())
-    }
-
-    /// Retries or deletes those of the letters that are still here, and returns their number.
-    pub(crate) fn settle_dead(
-        &mut self,
-        now: Instant,
-        mut letters: Vec<DeadLetter>,
-        revives: bool,
-    ) -> Result<usize, StorageError> {
-        self.schedule_save(now);
-        letters.sort_by_key(|letter| (letter.store, letter.place));
-        letters.dedup_by_key(|letter| (letter.store, letter.place, letter.id));
-        let mut count = 0;
-        for letters in letters.chunk_by(|a, b| a.store == b.store) {
-            if let Some(lane) = self.lanes.get_mut(&letters[0].store) {
-                count += lane.settle_dead(&mut self.cx, letters, revives)?;
-            }
-        }
-        Ok(count)
+        self.raise_tally();
+        let result = self.cx.volume.save_marker().and(result);
+        self.cx.check(result)
     }
 
     pub(crate) fn poll_effect(&mut self) -> Option<Effect<T>> {
@@ -287,10 +364,9 @@ impl<T: Ticket> Engine<T> {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let lanes = self.lanes.values().filter(|_| self.is_delivering);
-        let calls = lanes.map(|lane| lane.poll_timeout(self.cx.now));
-        calls
-            .chain([self.next_save, self.next_sync])
+        let calls = self.lanes.poll_timeout().filter(|_| self.is_delivering);
+        [calls, self.next_save, self.next_sync, self.next_tally]
+            .into_iter()
             .flatten()
             .min()
     }

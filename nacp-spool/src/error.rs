@@ -162,4 +162,7 @@ pub enum SpoolError {
     /// The app has terminated, so the records wait until the spool is opened again.
     #[error("the app has terminated, and the spool is not empty")]
     Terminated,
+    /// The target of a [`redirect`](crate::Spool::redirect) is the spool's own app, which cannot call itself.
+    #[error("records cannot be redirected to the spool's own app")]
+    SelfAddressed,
 }

@@ -13,11 +13,21 @@ use crate::effect::{Attempt, AttemptKey, Effect, Notice, Outcome, Ticket};
 use crate::error::StorageError;
 use crate::log::{Entry, Load, Place, Store, Volume};
 use crate::record::Destination;
-use crate::schedule::{Schedule, Verdict};
-use crate::status::Status;
+use crate::schedule::{Congestion, Schedule, Verdict};
+use crate::status::DestinationStatus;
 
 /// The pause after a read has failed.
 const READ_DELAY: Duration = Duration::from_secs(1);
+
+/// After reading so many bytes of records that it does not send, a lane pauses, so that a long search holds up no send.
+const MAX_PASSED: u64 = 1 << 20;
+const SEARCH_DELAY: Duration = Duration::from_millis(10);
+
+/// What is stored of an error once the errors take a quarter of the cap.
+const SHORT_ERROR: usize = 32;
+
+/// The most steps of one save towards files that fit the cap.
+const MAX_COMPACTIONS: usize = 64;
 
 /// What the lanes share.
 pub(crate) struct Context<T> {
@@ -25,6 +35,9 @@ pub(crate) struct Context<T> {
     pub(crate) config: Config,
     pub(crate) volume: Volume,
     pub(crate) effects: VecDeque<Effect<T>>,
+    pub(crate) congestion: Congestion,
+    /// Whether a gateway has been online. Only a call finds out that an app has appeared behind one.
+    pub(crate) has_gateway: bool,
 }
 
 impl<T> Context<T> {
@@ -99,8 +112,12 @@ impl<T: Ticket> Lane<T> {
         !self.store.has_files() && !self.schedule.has_flights() && self.admission.is_empty()
     }
 
-    pub(crate) fn add_to(&self, status: &mut Status) {
-        status.add(&self.destination, &self.store, self.last_error.as_ref());
+    pub(crate) fn has_waiting_sends(&self) -> bool {
+        !self.admission.is_empty()
+    }
+
+    pub(crate) fn status(&self) -> Option<DestinationStatus> {
+        DestinationStatus::new(&self.destination, &self.store, self.last_error.as_ref())
     }
 
     pub(crate) fn handle_send(&mut self, body: Vec<u8>, ticket: T) {
@@ -109,6 +126,10 @@ impl<T: Ticket> Lane<T> {
 
     pub(crate) fn handle_online(&mut self) {
         self.schedule.handle_online();
+    }
+
+    pub(crate) fn handle_queued(&mut self, bytes: u64) {
+        self.schedule.handle_queued(bytes);
     }
 
     pub(crate) fn handle_outcome(&mut self, cx: &mut Context<T>, outcome: Outcome) {
@@ -124,20 +145,36 @@ impl<T: Ticket> Lane<T> {
             }
             cx.notify(Some(&self.destination), Notice::Retrying(error));
         }
-        if self.schedule.finish(cx.now, place, verdict) {
+        if self.finish(cx, place, verdict) {
             cx.effects.push_back(Effect::Recall(self.store.number()));
         }
     }
 
+    fn finish(&mut self, cx: &mut Context<T>, place: Place, verdict: Verdict) -> bool {
+        let is_announced = self.destination.app().is_some() && !cx.has_gateway;
+        self.schedule
+            .finish(cx.now, (place, verdict), is_announced, &mut cx.congestion)
+    }
+
     /// Stores the dead letters. A record whose letter cannot be stored is retried, like any other that has failed.
     pub(crate) fn bury(&mut self, cx: &mut Context<T>) {
+        if self.condemned.is_empty() {
+            return;
+        }
+        let mut room = (cx.config.max_bytes / 4).saturating_sub(self.store.error_bytes());
         let mut condemned = std::mem::take(&mut self.condemned);
         condemned.sort_unstable_by_key(|(place, _)| *place);
         let mut entries = Vec::new();
         for (place, error) in &condemned {
             let read = (self.store.calls).read(&mut cx.volume, place.alone(), Load::ONE);
             for mut entry in cx.check(read).into_iter().flat_map(|batch| batch.entries) {
-                entry.record.error = Some(error.to_string());
+                let len = if room > 0 {
+                    error.len()
+                } else {
+                    error.floor_char_boundary(SHORT_ERROR)
+                };
+                room = room.saturating_sub(len as u64);
+                entry.record.error = Some(error[..len].to_owned());
                 entries.push(entry);
             }
         }
@@ -154,7 +191,7 @@ impl<T: Ticket> Lane<T> {
                 true => Verdict::Failed,
                 false => Verdict::Dead,
             };
-            self.schedule.finish(cx.now, place, verdict);
+            self.finish(cx, place, verdict);
         }
     }
 
@@ -173,7 +210,12 @@ impl<T: Ticket> Lane<T> {
     pub(crate) fn start_calls(&mut self, cx: &mut Context<T>) {
         if self.next_read.is_none_or(|at| at <= cx.now) {
             let started = self.try_start_calls(cx);
-            self.next_read = cx.check(started).is_err().then(|| cx.now + READ_DELAY);
+            let pause = cx.check(started).unwrap_or(Some(READ_DELAY));
+            self.next_read = pause.map(|pause| cx.now + pause);
+        }
+        if self.schedule.begin_inquiry(cx.now) {
+            let inquiry = Effect::Inquire(self.store.number(), self.destination.clone());
+            cx.effects.push_back(inquiry);
         }
         self.report_damage(cx);
     }
@@ -183,7 +225,9 @@ impl<T: Ticket> Lane<T> {
         cx.notify(Some(&self.destination), Notice::Damaged(damaged));
     }
 
-    fn try_start_calls(&mut self, cx: &mut Context<T>) -> Result<(), StorageError> {
+    /// Returns the pause after which it must continue, if it has not finished.
+    fn try_start_calls(&mut self, cx: &mut Context<T>) -> Result<Option<Duration>, StorageError> {
+        let mut passed = 0;
         while let Some(pick) = self.schedule.pick(cx.now, &self.store.calls) {
             if self.store.calls.unsaved_removals() > cx.config.unsaved_removals() {
                 // Delivery continues even if this fails, since it is what frees a full disk and rescues a failing one.
@@ -201,17 +245,22 @@ impl<T: Ticket> Lane<T> {
             for entry in batch.entries {
                 let timeout = entry.record.call.timeout.unwrap_or(cx.config.timeout);
                 if (self.schedule).start(cx.now, &pick, &entry, timeout, cx.volume.random()) {
-                    cx.effects.push_back(self.attempt(entry, timeout));
+                    cx.effects.push_back(self.attempt(entry, &cx.config));
+                } else {
+                    passed += u64::from(entry.len);
                 }
             }
             self.schedule.consume(cx.now, &pick, batch.next);
+            if passed >= MAX_PASSED {
+                return Ok(Some(SEARCH_DELAY));
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
-    fn attempt(&self, Entry { place, record, .. }: Entry, timeout: Duration) -> Effect<T> {
+    fn attempt(&self, Entry { place, len, record }: Entry, config: &Config) -> Effect<T> {
         let (lane, id, mut call) = (self.store.number(), record.id, record.call);
-        call.timeout = Some(timeout);
+        call.timeout.get_or_insert_with(|| config.timeout_for(len));
         let key = AttemptKey { lane, place };
         Effect::Call(Attempt { key, id, call })
     }
@@ -221,7 +270,8 @@ impl<T: Ticket> Lane<T> {
         self.store.save(&mut cx.volume, space == Space::Plenty)
     }
 
-    /// Frees the segment that the fewest failing records hold. Returns whether there may be more to free.
+    /// Frees the segment that the fewest failing records hold, and further ones while the files exceed the cap by a quarter. Returns
+    /// whether there may be more to free.
     ///
     /// A crash repeats what is being moved, so the removals must be saved, and their limit applies.
     pub(crate) fn compact(
@@ -229,18 +279,43 @@ impl<T: Ticket> Lane<T> {
         cx: &mut Context<T>,
         space: Space,
     ) -> Result<bool, StorageError> {
-        let sparse = (self.store.calls.sparse_segments(space == Space::Full))
+        let most = cx.config.max_bytes.saturating_add(cx.config.max_bytes / 4);
+        for step in 0..MAX_COMPACTIONS {
+            let is_oversized = self.store.file_bytes() > most;
+            if step > 0 && !is_oversized {
+                break;
+            }
+            let eighths = if is_oversized { 7 } else { 2 };
+            let sparse = (self
+                .store
+                .calls
+                .sparse_segments(eighths, space == Space::Full))
             .filter(|(segment, _)| self.schedule.has_only_chronic(segment));
-        let Some((segment, _)) = sparse.min_by_key(|(_, bytes)| *bytes) else {
-            return Ok(false);
-        };
-        let moved = (self.store).compact(&mut cx.volume, segment, cx.config.unsaved_removals());
-        let saved = self.save(cx, space);
-        moved.and(saved).map(|()| true)
+            let Some((segment, _)) = sparse.min_by_key(|(_, bytes)| *bytes) else {
+                return Ok(step > 0);
+            };
+            let moved = (self.store).compact(&mut cx.volume, segment, cx.config.unsaved_removals());
+            let saved = self.save(cx, space);
+            moved.and(saved)?;
+        }
+        Ok(true)
     }
 
     /// Retries or deletes those of the letters that are still here, and makes that durable. Returns their number.
     pub(crate) fn settle_dead(
+        &mut self,
+        cx: &mut Context<T>,
+        letters: &[DeadLetter],
+        revives: bool,
+    ) -> Result<usize, StorageError> {
+        // On a full disk, each segment that is deleted makes room for the copies of the next.
+        let segments = letters.chunk_by(|a, b| a.place.shares_segment_with(b.place));
+        segments
+            .map(|letters| self.settle_segment(cx, letters, revives))
+            .sum()
+    }
+
+    fn settle_segment(
         &mut self,
         cx: &mut Context<T>,
         letters: &[DeadLetter],
@@ -252,15 +327,24 @@ impl<T: Ticket> Lane<T> {
             batch.unreadable.map_or(Ok(()), Err)?;
             entries.extend((batch.entries.into_iter()).filter(|it| it.record.id == letter.id));
         }
+        let count = entries.len();
         if revives {
-            self.store.revive(&mut cx.volume, &mut entries)?;
+            match self.store.revive(&mut cx.volume, &mut entries) {
+                // Delivered records may hold the space.
+                Err(error) if error.is_disk_full() => {
+                    self.save(cx, Space::Full)?;
+                    entries.retain(|entry| self.store.dead.contains(entry.place));
+                    self.store.revive(&mut cx.volume, &mut entries)?;
+                }
+                revived => revived?,
+            }
         } else {
             for entry in &entries {
                 self.store.dead.remove(entry.place, entry.len);
             }
         }
         self.store.dead.save(&mut cx.volume, false)?;
-        Ok(entries.len())
+        Ok(count)
     }
 
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {

@@ -151,6 +151,22 @@ impl Record {
         body
     }
 
+    /// Returns the bytes that its error takes, which the caps do not count.
+    pub(crate) fn error_len(&self) -> u32 {
+        let mut text = Vec::new();
+        self.error
+            .iter()
+            .for_each(|error| put_text(&mut text, error));
+        text.len() as u32
+    }
+
+    /// As [`error_len`](Self::error_len), for an encoded record.
+    pub(crate) fn error_len_of(body: &[u8]) -> u32 {
+        let has_error = body.get(16).is_some_and(|flags| flags & HAS_ERROR != 0);
+        let record = has_error.then(|| Self::decode(body)).flatten();
+        record.map_or(0, |it| it.error_len())
+    }
+
     pub(crate) fn decode(mut body: &[u8]) -> Option<Self> {
         let body = &mut body;
         let id = CallId(Uuid::from_u128(body.try_get_u128().ok()?));

@@ -1,12 +1,20 @@
 //! Decides which records of one destination are sent, and when (specification, 19.2 and 19.3). It sees only their places.
 
 mod health;
+mod methods;
+mod pacing;
 mod retries;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use nacp::proto::Text;
+
+pub(crate) use self::pacing::Congestion;
+
 use self::health::Health;
+use self::methods::Methods;
+use self::pacing::{Departure, Pacer};
 use self::retries::Retries;
 use crate::config::Config;
 use crate::log::{Entry, Load, Place, Queue, Span};
@@ -15,9 +23,14 @@ use crate::random::Random;
 /// The window until a response shows how fast the destination is. It is also all that an absent one takes in memory.
 const FIRST_WINDOW: usize = 4;
 
-/// So one call that hangs, or one large record, leaves room for another.
+/// So one call that hangs leaves room for another.
 const MIN_WINDOW: usize = 2;
-const WINDOW_BYTES: u64 = 8 << 20;
+
+/// What a search for another method reads at a time.
+const SCOUTED: Load = Load {
+    records: 256,
+    bytes: 256 << 10,
+};
 
 /// How an attempt has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +68,10 @@ enum Source {
     Sweep,
     /// A later untried record. Only a probe takes one, to find out whether the older ones are at fault.
     Ahead,
+    /// The first untried record whose method is not known to fail. It is a probe that waits for no backoff.
+    Scout,
+    /// An untried record of one of several failing methods. Only a probe takes one.
+    Method,
 }
 
 /// What to read next.
@@ -68,7 +85,8 @@ pub(crate) struct Pick {
 
 #[derive(Debug)]
 struct Flight {
-    len: u32,
+    method: Text,
+    departure: Departure,
     /// The record's earlier failures, and when this attempt was due.
     failures: u8,
     due: Instant,
@@ -76,8 +94,6 @@ struct Flight {
     is_exposed: bool,
     /// Whether it is a suspect that was picked for a time when the destination returns.
     is_trial: bool,
-    started: Instant,
-    timeout: Duration,
     /// The calls in flight at its start, including itself.
     concurrent: usize,
 }
@@ -106,6 +122,8 @@ pub(crate) struct Schedule {
     was_suspect: bool,
     retries: Retries,
     health: Health,
+    methods: Methods,
+    pacer: Pacer,
 }
 
 impl Schedule {
@@ -124,6 +142,8 @@ impl Schedule {
             was_suspect: false,
             retries: Retries::new(config),
             health: Health::default(),
+            methods: Methods::new(),
+            pacer: Pacer::new(),
         }
     }
 
@@ -133,7 +153,7 @@ impl Schedule {
 
     /// Returns the length of a record that is in flight.
     pub(crate) fn len_in_flight(&self, place: Place) -> Option<u32> {
-        self.flights.get(&place).map(|flight| flight.len)
+        self.flights.get(&place).map(|flight| flight.departure.len)
     }
 
     /// Returns whether every live record of the span keeps failing, so that its order no longer matters.
@@ -145,8 +165,8 @@ impl Schedule {
     }
 
     pub(crate) fn pick(&mut self, now: Instant, queue: &Queue) -> Option<Pick> {
-        let is_heavy = self.flights.len() >= MIN_WINDOW && self.flight_bytes >= WINDOW_BYTES;
-        let is_full = self.flights.len() >= self.window || is_heavy;
+        let is_heavy = self.flights.len() >= MIN_WINDOW && self.flight_bytes >= pacing::MAX_WINDOW;
+        let is_full = self.flights.len() >= self.window || is_heavy || self.pacer.room() == 0;
         if is_full || self.is_recalling || queue.load().records == 0 {
             return None;
         }
@@ -163,9 +183,15 @@ impl Schedule {
             .chain(others)
             .find_map(|(source, is_probe)| {
                 let (span, records) = self.available(now, source, queue)?;
+                let memory = pacing::MAX_WINDOW.saturating_sub(self.flight_bytes).max(1);
                 let limit = Load {
                     records: if is_probe { 1 } else { records as u64 },
-                    bytes: WINDOW_BYTES.saturating_sub(self.flight_bytes).max(1),
+                    bytes: memory.min(self.pacer.room()),
+                };
+                let limit = if source == Source::Scout {
+                    SCOUTED
+                } else {
+                    limit
                 };
                 Some(Pick {
                     span,
@@ -195,7 +221,12 @@ impl Schedule {
                 let span = self.retries.sweep().filter(|_| suspect_room > 0)?;
                 Some((span, room.min(suspect_room)))
             }
-            Source::Ahead if self.is_ordered => None,
+            Source::Ahead | Source::Scout | Source::Method if self.is_ordered => None,
+            Source::Scout => {
+                let span = self.methods.scouted.max(self.fresh)..queue.span().end;
+                (!span.is_empty()).then_some((span, 1))
+            }
+            Source::Method => Some((self.methods.untried(self.fresh)?.alone(), 1)),
             // The newest finds the end of a run of failing records, and a random one the good records between two runs.
             Source::Ahead => {
                 let draw = self.health.looks_ahead();
@@ -216,8 +247,14 @@ impl Schedule {
         random: &mut Random,
     ) -> bool {
         let is_chronic = entry.record.was_moved && entry.place >= self.inherited;
+        let method = &entry.record.call.name;
         let (failures, due) = match (pick.source, self.retries.timer(entry.place)) {
             _ if self.flights.contains_key(&entry.place) => return false,
+            (Source::Scout, _)
+                if self.health.is_probing() || !self.methods.scout(method, entry.place) =>
+            {
+                return false;
+            }
             (Source::Returned | Source::Suspect, Some(timer)) => timer,
             (_, Some(_)) => return false,
             (Source::Fresh, None) if is_chronic => {
@@ -227,17 +264,27 @@ impl Schedule {
             (Source::Sweep, None) => (retries::CHRONIC, now),
             (_, None) => (0, now),
         };
+        let is_in_turn = matches!(
+            pick.source,
+            Source::Fresh | Source::Returned | Source::Suspect
+        ) || (pick.source == Source::Sweep && self.retries.is_urgent());
+        if is_in_turn && !self.is_ordered && !self.methods.admit(now, method, random) {
+            self.retries.leave_to_sweep(now);
+            return false;
+        }
+        if pick.source == Source::Scout {
+            self.methods.scouted = entry.place.alone().end;
+        }
         let flight = Flight {
-            len: entry.len,
+            method: method.clone(),
+            departure: self.pacer.start(now, entry.len, timeout),
             failures,
             due,
             is_exposed: !self.health.is_away(),
             is_trial: pick.source == Source::Suspect && self.health.is_unreachable(),
-            started: now,
-            timeout,
             concurrent: self.flights.len() + 1,
         };
-        self.flight_bytes += u64::from(flight.len);
+        self.flight_bytes += u64::from(entry.len);
         self.was_suspect = flight.is_suspect();
         self.suspects += usize::from(self.was_suspect);
         self.flights.insert(entry.place, flight);
@@ -255,6 +302,11 @@ impl Schedule {
             Source::Sweep => self.retries.advance_sweep(now, next),
             // Also if it could not be read, it must not be picked again at once.
             Source::Ahead => self.health.look_ahead(),
+            Source::Method => self
+                .methods
+                .consume(pick.span.start, self.health.is_probing()),
+            Source::Scout if self.health.is_probing() => {}
+            Source::Scout => self.methods.scouted = next,
         }
     }
 
@@ -264,13 +316,26 @@ impl Schedule {
     }
 
     /// Returns whether the other calls in flight must be recalled. Left in the link's backlog, they would pass this one.
-    pub(crate) fn finish(&mut self, now: Instant, place: Place, verdict: Verdict) -> bool {
+    ///
+    /// `is_announced`: the destination cannot return without [`handle_online`](Self::handle_online) being called.
+    pub(crate) fn finish(
+        &mut self,
+        now: Instant,
+        (place, verdict): (Place, Verdict),
+        is_announced: bool,
+        congestion: &mut Congestion,
+    ) -> bool {
         let Some(flight) = self.flights.remove(&place) else {
             return false;
         };
-        self.flight_bytes -= u64::from(flight.len);
+        self.flight_bytes -= u64::from(flight.departure.len);
         self.suspects -= usize::from(flight.is_suspect());
-        self.health.finish(place, verdict, flight.failures > 0);
+        self.pacer
+            .finish(now, &flight.departure, verdict, congestion);
+        self.judge_health(place, &flight, verdict);
+        if is_announced && verdict == Verdict::Unreachable && !flight.is_exposed {
+            self.health.rest(now);
+        }
         let failures = flight.failures;
         match verdict {
             Verdict::Delivered | Verdict::Dead => self.fit_window(now, &flight),
@@ -295,16 +360,52 @@ impl Schedule {
         self.is_recalling && !was_recalling
     }
 
-    /// Keeps as many calls in flight as the destination finishes in half of their timeout. With more, a slow link or a sequential
+    fn judge_health(&mut self, place: Place, flight: &Flight, verdict: Verdict) {
+        // A method that is set aside says no more of the destination than a retry does.
+        let is_retry = flight.failures > 0 || self.methods.is_set_aside(&flight.method);
+        self.health.finish(place, verdict, is_retry);
+        match verdict {
+            Verdict::Delivered | Verdict::Dead => {
+                if let Some(since) = self.methods.succeed(&flight.method) {
+                    self.retries.sweep_now(since..self.fresh);
+                }
+            }
+            Verdict::Failed | Verdict::Unanswered if !is_retry => {
+                self.methods.fail(&flight.method, place.min(self.fresh))
+            }
+            Verdict::Failed
+            | Verdict::Unanswered
+            | Verdict::Interrupted
+            | Verdict::Unreachable
+            | Verdict::NoHeaders => {}
+        }
+    }
+
+    /// Keeps as many calls in flight as the destination finishes in half of their timeout. With more, a sequential
     /// handler would let them time out while they queue, and they would be repeated without end.
     fn fit_window(&mut self, now: Instant, flight: &Flight) {
-        let took = now.saturating_duration_since(flight.started).as_micros();
-        let fitting = flight.concurrent as u128 * (flight.timeout.as_micros() / 2) / took.max(1);
+        let took = now
+            .saturating_duration_since(flight.departure.started)
+            .as_micros();
+        let fitting =
+            flight.concurrent as u128 * (flight.departure.timeout.as_micros() / 2) / took.max(1);
         let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
         self.window = fitting.max(MIN_WINDOW).min(self.max_window);
     }
 
+    /// See [`Pacer::begin_inquiry`].
+    pub(crate) fn begin_inquiry(&mut self, now: Instant) -> bool {
+        self.pacer.begin_inquiry(now)
+    }
+
+    pub(crate) fn handle_queued(&mut self, bytes: u64) {
+        self.pacer.handle_queued(bytes);
+    }
+
     pub(crate) fn handle_online(&mut self) {
+        if self.health.is_away() {
+            self.pacer.handle_online();
+        }
         self.health.handle_online();
         (self.flights.values_mut()).for_each(|flight| flight.is_exposed = true);
     }
@@ -312,7 +413,9 @@ impl Schedule {
     /// Returns the next deadline after `now`. What is due earlier waits for a response, or for a later deadline.
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
         let deadlines = self.retries.deadlines().into_iter();
-        let deadlines = deadlines.chain([self.health.next_probe()]).flatten();
+        let deadlines = deadlines
+            .chain([self.health.next_probe(), self.pacer.next_inquiry()])
+            .flatten();
         deadlines.filter(|deadline| *deadline > now).min()
     }
 }

@@ -7,6 +7,7 @@ mod generate;
 mod medium;
 mod oracle;
 mod power_cuts;
+mod slow;
 mod world;
 
 use std::collections::BTreeSet;
@@ -16,7 +17,7 @@ use nacp_test_support::seeds::{Sweep, replayed_seed};
 const FULL_SEEDS: u64 = 150;
 
 /// What the full sweep must get into, so that a change of the generator cannot silently test less.
-const SITUATIONS: [&str; 14] = [
+const SITUATIONS: [&str; 15] = [
     "a compaction",
     "a damaged record",
     "a dead letter",
@@ -28,6 +29,7 @@ const SITUATIONS: [&str; 14] = [
     "a repeat",
     "a retried letter",
     "a torn end",
+    "a vanished segment",
     "a wait for room",
     "an eviction",
     "two copies",

@@ -9,7 +9,7 @@ use crate::disk::Disk as _;
 use crate::disk::folder::Folder;
 use crate::error::{OpenError, OpenErrorKind, StorageError};
 use crate::log::{Contents, has_marker};
-use crate::status::Status;
+use crate::status::{DestinationStatus, Status};
 
 /// A view of a spool's files, which another process may have open. It takes no lock and writes nothing.
 ///
@@ -40,7 +40,7 @@ impl Snapshot {
         let mut status = Status::new(contents.volume.losses);
         for (destination, store) in &contents.stores {
             if let Some(destination) = destination {
-                status.add(destination, store, None);
+                status.add(DestinationStatus::new(destination, store, None));
             }
         }
         Ok(Self { contents, status })
@@ -53,12 +53,20 @@ impl Snapshot {
         if !has_marker(&files) {
             return Err(OpenErrorKind::NotASpool);
         }
-        let mut contents = Contents::load(Box::new(Folder::open(path)?), &Config::default(), 0)?;
+        let load = || Contents::load(Box::new(Folder::open(path)?), &Config::default(), 0);
+        let mut contents = load()?;
+        // A writer may have saved removals between the reads of the tally and of their segment.
+        let counts = |it: &Contents| (it.volume.saved_tally(), it.vanished);
+        if contents.vanished > 0 && counts(&load()?) != counts(&contents) {
+            contents.vanished = 0;
+        }
         // Beside a writer, what seemed to be missing may have been delivered, or was still to be written.
         if folder.list().map_err(StorageError::of)? == files {
             let found = contents.stores.iter_mut().map(|it| it.1.take_damaged());
             let damaged = &mut contents.volume.losses.damaged;
-            *damaged = damaged.saturating_add(found.sum());
+            *damaged = damaged
+                .saturating_add(found.sum())
+                .saturating_add(contents.vanished);
         }
         Ok(contents)
     }
@@ -71,7 +79,7 @@ impl Snapshot {
     /// Reads the dead letters of each destination, oldest first. An error stands for letters on a bad sector, or ends the
     /// listing if a whole file cannot be read.
     pub fn dead_letters(&mut self) -> impl Iterator<Item = Result<DeadLetter, StorageError>> {
-        let Contents { volume, stores } = &mut self.contents;
+        let Contents { volume, stores, .. } = &mut self.contents;
         let mut listing = Some(Listing::new(stores.iter().map(|(_, store)| store)));
         let pages = iter::from_fn(move || {
             let number = listing.as_ref()?.store()?;

@@ -5,7 +5,7 @@ use std::{fmt, vec};
 
 use nacp::proto::{MAX_HEADERS, headers_len};
 use nacp::service::DetachedCall;
-use nacp::{RequestError, Undelivered};
+use nacp::{AppId, RequestError, Undelivered};
 
 use crate::dead_letter::{DeadLetter, Listing};
 use crate::driver::Handle;
@@ -30,9 +30,9 @@ impl Spool {
 
     /// Stores an unsent call, of a service or by name, and returns its id once it is on disk. Concurrent sends share a sync.
     ///
-    /// From then on, the call reaches its handler at least once, becomes a dead letter, or is [evicted](crate::Overflow::Evict).
-    /// Its result is discarded. Its fixed headers are stored, and its timeout applies to each attempt. Records are in the order in
-    /// which their sends were first polled.
+    /// From then on, the call reaches its handler at least once, becomes a dead letter, or is [evicted](crate::Overflow::Evict) or
+    /// [purged](Self::purge). Its result is discarded. Its fixed headers are stored, and its timeout applies to each attempt. Records are
+    /// in the order in which their sends were first polled.
     ///
     /// # Errors
     ///
@@ -73,7 +73,7 @@ impl Spool {
     /// Returns the depth. It includes every send that has returned.
     #[doc(alias("depth", "len"))]
     pub fn status(&self) -> Status {
-        self.0.state().borrow().status.clone()
+        self.0.state().borrow().depth.status()
     }
 
     /// Waits until no record is left, and a crash would repeat none. Dead letters do not count.
@@ -88,8 +88,8 @@ impl Spool {
     #[doc(alias("flush", "drain"))]
     pub async fn wait_empty(&self) -> Result<(), SpoolError> {
         let mut state = self.0.state().clone();
-        let ended = state.wait_for(|it| it.status.records == 0 || it.is_terminated);
-        match ended.await.map(|state| state.status.records) {
+        let ended = state.wait_for(|it| it.depth.totals.records == 0 || it.is_terminated);
+        match ended.await.map(|state| state.depth.totals.records) {
             Ok(0) => self.0.ask(|engine, _| engine.save()).await,
             Ok(_) => Err(SpoolError::Terminated),
             Err(_) => Err(SpoolError::Closed),
@@ -107,7 +107,7 @@ impl Spool {
 
     /// Makes dead letters the newest records of their destinations, with the same ids. Returns how many of them were still stored.
     ///
-    /// The letters of one call share a sync.
+    /// The letters of one call that are in one file share a sync. A full disk has room for this, unless they are scattered over many files.
     ///
     /// # Errors
     ///
@@ -149,6 +149,59 @@ impl Spool {
             .0
             .ask(move |engine, now| engine.settle_dead(now, letters, revives)))
         .await
+    }
+
+    /// Moves all records and dead letters of a destination to an app, as when a server has been renamed. They keep their ids and their
+    /// order, and follow those that `to` already has, even beyond its caps. Returns their number.
+    ///
+    /// Calls in flight are cancelled, but may still arrive. Sends to `from` are stored for it as before; those made meanwhile may move too.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `to` is this app, the spool is closed, or the disk fails; it needs up to 4 MiB of free space. The oldest may have been
+    /// moved by then.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future leaves each record at one of the two destinations. A crash can leave some at both.
+    #[doc(alias("move", "rename"))]
+    pub async fn redirect(&self, from: &Destination, to: &AppId) -> Result<u64, SpoolError> {
+        if to == self.0.app_id() {
+            return Err(SpoolError::SelfAddressed);
+        }
+        let step = || {
+            let (from, to) = (from.clone(), to.clone());
+            self.0
+                .ask(move |engine, now| engine.redirect(now, &from, &to))
+        };
+        // Only the first step says how many are left, since a busy sender would never let this end.
+        let (mut total, left) = step().await?;
+        let goal = total + left;
+        while total < goal
+            && let (count @ 1.., _) = step().await?
+        {
+            total += count;
+        }
+        Ok(total)
+    }
+
+    /// Deletes all records and dead letters of a destination, and returns their number. They do not count as lost.
+    ///
+    /// Calls in flight are cancelled, but may still arrive. Later sends are stored as before.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the disk does, or the spool is closed. After a failure of the disk they are gone, but can return with a restart.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future deletes all of them or none.
+    #[doc(alias("clear", "discard"))]
+    pub async fn purge(&self, destination: &Destination) -> Result<u64, SpoolError> {
+        let destination = destination.clone();
+        self.0
+            .ask(move |engine, now| engine.purge(now, &destination))
+            .await
     }
 
     /// Closes the spool for all clones, and waits until its files are synced and unlocked. Dropping the last clone does the same

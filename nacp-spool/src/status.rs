@@ -1,11 +1,13 @@
 //! How much a spool holds.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::log::{Losses, Store};
 use crate::record::Destination;
 
-/// The depth of a spool, and what it has lost. Bytes are those of the stored records, as the caps count them.
+/// The depth of a spool, and what it has lost. Bytes are those of the stored records, as the caps count them: without the
+/// errors of dead letters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
@@ -19,7 +21,7 @@ pub struct Status {
     pub dead_letter_bytes: u64,
     /// The records and dead letters that have been evicted since the spool was created.
     pub evicted: u64,
-    /// The records and dead letters that have been found damaged since the spool was created.
+    /// The records and dead letters that have been found damaged or missing since the spool was created.
     pub damaged: u64,
     /// The destinations that have records or dead letters.
     pub destinations: Vec<DestinationStatus>,
@@ -52,21 +54,74 @@ impl Status {
         }
     }
 
-    pub(crate) fn add(&mut self, to: &Destination, store: &Store, last_error: Option<&Arc<str>>) {
+    pub(crate) fn add(&mut self, part: Option<DestinationStatus>) {
+        if let Some(part) = part {
+            self.count(&part, u64::saturating_add);
+            self.destinations.push(part);
+        }
+    }
+
+    fn count(&mut self, part: &DestinationStatus, combine: fn(u64, u64) -> u64) {
+        self.records = combine(self.records, part.records);
+        self.bytes = combine(self.bytes, part.bytes);
+        self.dead_letters = combine(self.dead_letters, part.dead_letters);
+        self.dead_letter_bytes = combine(self.dead_letter_bytes, part.dead_letter_bytes);
+    }
+}
+
+impl DestinationStatus {
+    /// Returns `None` for an empty store.
+    pub(crate) fn new(
+        to: &Destination,
+        store: &Store,
+        last_error: Option<&Arc<str>>,
+    ) -> Option<Self> {
         let (calls, dead) = (store.calls.load(), store.dead.load());
-        self.records += calls.records;
-        self.bytes += calls.bytes;
-        self.dead_letters += dead.records;
-        self.dead_letter_bytes += dead.bytes;
-        if store.load().records > 0 {
-            self.destinations.push(DestinationStatus {
-                destination: to.clone(),
-                records: calls.records,
-                bytes: calls.bytes,
-                dead_letters: dead.records,
-                dead_letter_bytes: dead.bytes,
-                last_error: last_error.cloned(),
-            });
+        (store.load().records > 0).then(|| Self {
+            destination: to.clone(),
+            records: calls.records,
+            bytes: calls.bytes,
+            dead_letters: dead.records,
+            dead_letter_bytes: dead.bytes,
+            last_error: last_error.cloned(),
+        })
+    }
+}
+
+/// What has changed since the last such report.
+pub(crate) struct Changes {
+    pub(crate) losses: Losses,
+    /// By the number of their store.
+    pub(crate) destinations: Vec<(u64, Option<DestinationStatus>)>,
+}
+
+/// A status that follows the changes, so that a turn costs nothing for the destinations that it has not touched.
+#[derive(Debug, Default)]
+pub(crate) struct Depth {
+    /// It lists no destination.
+    pub(crate) totals: Status,
+    destinations: BTreeMap<u64, DestinationStatus>,
+}
+
+impl Depth {
+    pub(crate) fn apply(&mut self, changes: Changes) {
+        (self.totals.evicted, self.totals.damaged) =
+            (changes.losses.evicted, changes.losses.damaged);
+        for (number, new) in changes.destinations {
+            if let Some(old) = self.destinations.remove(&number) {
+                self.totals.count(&old, u64::saturating_sub);
+            }
+            if let Some(new) = new {
+                self.totals.count(&new, u64::saturating_add);
+                self.destinations.insert(number, new);
+            }
+        }
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        Status {
+            destinations: self.destinations.values().cloned().collect(),
+            ..self.totals.clone()
         }
     }
 }

@@ -32,11 +32,28 @@ pub(super) fn write_all_at(file: &File, bytes: &[u8], offset: u64) -> io::Result
     file.write_all_at(bytes, offset)
 }
 
-/// Reading a file's metadata makes Linux give its next write a new timestamp, which each sync would then store too. So the name is looked
-/// up first, with a call that reads none.
-pub(super) fn is_deleted(file: &File, path: &Path) -> io::Result<bool> {
-    let is_named = fs::read_link(path).is_err_and(|it| it.kind() == io::ErrorKind::InvalidInput);
-    Ok(!is_named && file.metadata()?.nlink() == 0)
+/// Identifies a file within its folder.
+pub(super) type FileId = u64;
+
+pub(super) fn id_of(file: &File) -> io::Result<FileId> {
+    Ok(file.metadata()?.ino())
+}
+
+/// Reading a file's times makes Linux give its next write a new timestamp, which each sync would then store too. So this asks for none.
+pub(super) fn id_at(path: &Path) -> io::Result<FileId> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        if let Ok(found) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+            return Ok(found.stx_ino);
+        }
+    }
+    Ok(fs::metadata(path)?.ino())
+}
+
+/// Returns the folder as something to lock, which unlike the lock file no cleaner deletes.
+pub(super) fn lockable(path: &Path) -> Option<File> {
+    File::open(path).ok()
 }
 
 pub(super) fn sync_directory(path: &Path) -> io::Result<()> {

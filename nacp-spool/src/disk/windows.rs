@@ -38,8 +38,20 @@ pub(super) fn write_all_at(mut file: &File, bytes: &[u8], offset: u64) -> io::Re
     file.write_all(bytes)
 }
 
-pub(super) const fn is_deleted(_: &File, _: &Path) -> io::Result<bool> {
-    Ok(false)
+/// An open file cannot lose its name, so all have the same id.
+pub(super) type FileId = u8;
+
+pub(super) const fn id_of(_: &File) -> io::Result<FileId> {
+    Ok(0)
+}
+
+pub(super) const fn id_at(_: &Path) -> io::Result<FileId> {
+    Ok(0)
+}
+
+/// The lock file is enough, since nobody can delete it.
+pub(super) const fn lockable(_: &Path) -> Option<File> {
+    None
 }
 
 /// A directory cannot be synced. NTFS logs its changes, and a file's sync writes that log.

@@ -1,6 +1,6 @@
 //! Makes the attempts, with fresh headers, and judges how they end (specification, 19.3.1).
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{AbortHandle, Abortable, BoxFuture, abortable};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use nacp::monitor::LinkState;
@@ -42,8 +42,10 @@ pub(crate) struct Hooks {
 pub(super) struct Calls {
     app: NApp,
     hooks: Hooks,
-    /// Each lane's calls are first polled, and so sent, in the order in which they were pushed.
-    running: BTreeMap<u64, FuturesUnordered<Running>>,
+    /// The calls are first polled, and so sent, in the order in which they were pushed.
+    running: FuturesUnordered<Abortable<Running>>,
+    /// What cancels each of them, by its lane.
+    handles: BTreeMap<u64, BTreeMap<AttemptKey, AbortHandle>>,
     /// The attempts that wait for their lane's headers. They share one result, which keeps their order.
     waiting: BTreeMap<u64, Vec<Attempt>>,
     computing: FuturesUnordered<BoxFuture<'static, (u64, Prepared)>>,
@@ -54,7 +56,8 @@ impl Calls {
         Self {
             app,
             hooks,
-            running: BTreeMap::new(),
+            running: FuturesUnordered::new(),
+            handles: BTreeMap::new(),
             waiting: BTreeMap::new(),
             computing: FuturesUnordered::new(),
         }
@@ -90,17 +93,31 @@ impl Calls {
         call.headers.insert(ID_HEADER.to_owned(), id.to_string());
         let to = call.to.clone();
         let request = self.app.request_detached(call);
-        let running = self.running.entry(key.lane).or_default();
-        running.push(Running { key, to, request });
+        let (running, handle) = abortable(Running { key, to, request });
+        self.running.push(running);
+        self.handles
+            .entry(key.lane)
+            .or_default()
+            .insert(key, handle);
+    }
+
+    /// Returns the unacknowledged bytes of the links that may lead to a destination, if there are any such links.
+    pub(super) fn queued(&self, to: &Destination) -> Option<u64> {
+        let links = match to.app() {
+            Some(app) => Vec::from_iter(self.app.link(app)),
+            None => self.app.links(),
+        };
+        let bytes = links
+            .iter()
+            .map(|it| it.backlog.bytes + it.in_flight.bytes + it.ack_pending.bytes);
+        bytes.reduce(u64::saturating_add)
     }
 
     pub(super) fn recall(&mut self, lane: u64, inputs: &mut Vec<Input>) {
-        let recalled = self.running.remove(&lane).unwrap_or_default();
+        let recalled = self.handles.remove(&lane).unwrap_or_default();
+        recalled.values().for_each(AbortHandle::abort);
         let unsent = self.waiting.remove(&lane).unwrap_or_default();
-        let keys = recalled
-            .iter()
-            .map(|it| it.key)
-            .chain(unsent.iter().map(|it| it.key));
+        let keys = recalled.into_keys().chain(unsent.iter().map(|it| it.key));
         let verdict = Verdict::Interrupted;
         inputs.extend(keys.map(|key| {
             Input::Outcome(Outcome {
@@ -121,19 +138,26 @@ impl Calls {
                 }
             }
         }
-        self.running.retain(|_, running| {
-            while let Poll::Ready(Some((key, to, result))) = running.poll_next_unpin(cx) {
-                inputs.push(match result {
-                    Ok(_) => Input::Outcome(Outcome {
-                        key,
-                        verdict: Verdict::Delivered,
-                        error: None,
-                    }),
-                    Err(error) => outcome(key, judge(&self.app, &self.hooks, to, &error), &error),
-                });
+        while let Poll::Ready(Some(ended)) = self.running.poll_next_unpin(cx) {
+            // A recall has reported the calls that it has aborted.
+            let Ok((key, to, result)) = ended else {
+                continue;
+            };
+            if let Entry::Occupied(mut lane) = self.handles.entry(key.lane) {
+                lane.get_mut().remove(&key);
+                if lane.get().is_empty() {
+                    lane.remove();
+                }
             }
-            !running.is_empty()
-        });
+            inputs.push(match result {
+                Ok(_) => Input::Outcome(Outcome {
+                    key,
+                    verdict: Verdict::Delivered,
+                    error: None,
+                }),
+                Err(error) => outcome(key, judge(&self.app, &self.hooks, to, &error), &error),
+            });
+        }
     }
 }
 

@@ -10,26 +10,17 @@ use super::turn::{Input, Question, Receipt};
 use crate::engine::Engine;
 use crate::error::{SendError, SpoolError, StorageError};
 use crate::record::{CallId, Destination};
-use crate::status::Status;
+use crate::status::Depth;
 
 /// Bounds the questions that a stalled disk lets pile up, including the cancelled ones.
 const MAX_QUESTIONS: usize = 16;
 
 /// What the task publishes after each turn.
+#[derive(Default)]
 pub(crate) struct State {
-    pub(crate) status: Status,
+    pub(crate) depth: Depth,
     pub(crate) is_terminated: bool,
     pub(super) closed: Option<Result<(), StorageError>>,
-}
-
-impl State {
-    pub(super) const fn new(status: Status) -> Self {
-        Self {
-            status,
-            is_terminated: false,
-            closed: None,
-        }
-    }
 }
 
 /// Dropping it closes the spool.
@@ -174,7 +165,7 @@ impl Inbox {
     pub(super) fn take(&self, inputs: &mut Vec<Input>) -> bool {
         let mut queue = self.lock();
         inputs.append(&mut std::mem::take(&mut queue.inputs));
-        queue.has_cancelled = false;
+        inputs.extend(std::mem::take(&mut queue.has_cancelled).then_some(Input::Cancelled));
         queue.is_closed
     }
 

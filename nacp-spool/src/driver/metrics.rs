@@ -19,7 +19,7 @@ const REASONS: [&str; 7] = [
 pub(super) struct Metrics {
     labels: [Label; 2],
     /// The gauges are looked up only when one changes.
-    published: Option<[u64; 4]>,
+    published: Option<[u64; 5]>,
 }
 
 impl Metrics {
@@ -34,6 +34,10 @@ impl Metrics {
             "nacp_spool_dead_letter_bytes",
             Unit::Bytes,
             "Size of the dead letters."
+        );
+        describe_gauge!(
+            "nacp_spool_lost_records",
+            "Records evicted or found damaged since the spool was created."
         );
         describe_counter!(
             REPORTS,
@@ -62,6 +66,11 @@ impl Metrics {
             ("nacp_spool_bytes", status.bytes),
             ("nacp_spool_dead_letters", status.dead_letters),
             ("nacp_spool_dead_letter_bytes", status.dead_letter_bytes),
+            // An open counts its losses before the first scrape, so only a value that outlasts the restart shows an increase.
+            (
+                "nacp_spool_lost_records",
+                status.evicted.saturating_add(status.damaged),
+            ),
         ];
         let values = Some(gauges.map(|(_, value)| value));
         if std::mem::replace(&mut self.published, values) != values {

@@ -37,7 +37,7 @@ pub struct Warning {
     /// | --- | --- |
     /// | `dead-letter` | A call has become a dead letter. |
     /// | `evicted` | Records or dead letters have been evicted. |
-    /// | `damaged` | Records could not be read back, and are lost. A power cut can also leave such a gap among sends that had not returned. |
+    /// | `damaged` | Records could not be read back, or their file has vanished. They are lost. A power cut can also leave such a gap among sends that had not returned. |
     /// | `torn` | At the open, a file ended in an incomplete record. That is usual after a power cut. |
     /// | `full` | Sends have begun to wait for room, or to be refused. It is repeated once the destination has been half empty. |
     /// | `storage` | The disk has failed. |

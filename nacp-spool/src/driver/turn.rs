@@ -15,7 +15,7 @@ use crate::engine::Engine;
 use crate::error::{OpenErrorKind, SendError, StorageError};
 use crate::log::check_format;
 use crate::record::{CallId, Destination};
-use crate::status::Status;
+use crate::status::Changes;
 
 pub(super) type Confirmation = oneshot::Sender<Result<CallId, SendError>>;
 
@@ -41,15 +41,19 @@ pub(super) enum Input {
     Send(Destination, Vec<u8>, Confirmation),
     Ask(Question),
     Outcome(Outcome),
+    /// The unacknowledged bytes on the way to a lane's destination.
+    Queued(u64, u64),
     /// An app has come online, and whether it is a gateway.
     Online(AppId, bool),
+    /// A send has been cancelled.
+    Cancelled,
     Terminated,
 }
 
 pub(super) struct Output {
     pub(super) effects: Vec<Effect<Receipt>>,
     pub(super) replies: Vec<Reply>,
-    pub(super) status: Status,
+    pub(super) changes: Changes,
     pub(super) deadline: Option<Instant>,
     pub(super) closed: Option<Result<(), StorageError>>,
 }
@@ -78,8 +82,8 @@ impl Core {
         }))
     }
 
-    pub(super) fn status(&self) -> Status {
-        self.engine.status()
+    pub(super) fn take_changes(&mut self) -> Changes {
+        self.engine.take_changes()
     }
 
     /// After a closing turn, the files are unlocked and no core is returned.
@@ -104,7 +108,9 @@ impl Core {
                 },
                 Input::Ask(question) => replies.push(question(engine, now)),
                 Input::Outcome(outcome) => engine.handle_outcome(now, outcome),
+                Input::Queued(lane, bytes) => engine.handle_queued(lane, bytes),
                 Input::Online(app, is_gateway) => engine.handle_online(&app, is_gateway),
+                Input::Cancelled => engine.handle_cancelled(),
                 Input::Terminated => engine.stop_delivering(),
             }
         }
@@ -116,7 +122,7 @@ impl Core {
             closed: is_closing.then(|| engine.close()),
             effects: iter::from_fn(|| engine.poll_effect()).collect(),
             replies,
-            status: engine.status(),
+            changes: engine.take_changes(),
             deadline: engine.poll_timeout(),
         };
         self.is_closed = is_closing;

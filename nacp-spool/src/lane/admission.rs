@@ -52,7 +52,7 @@ impl<T: Ticket> Admission<T> {
             }
             let (mut rest, must_sync) = (&bodies[..], cx.config.sync_interval.is_none());
             let bytes: u64 = bodies.iter().map(|body| stored_len(body)).sum();
-            let appended = (cx.volume.fit_reserve(store.calls.load().bytes + bytes))
+            let appended = (cx.volume.fit_reserve(store.load().bytes + bytes))
                 .and_then(|()| store.calls.append(&mut cx.volume, &mut rest, must_sync));
             let stored = bodies.len() - rest.len();
             for (index, ticket) in tickets.into_iter().enumerate() {

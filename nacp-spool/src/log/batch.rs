@@ -9,12 +9,14 @@ use crate::record::Record;
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) place: Place,
+    /// Its bytes, as the caps count them.
     pub(crate) len: u32,
     pub(crate) record: Record,
 }
 
 impl Entry {
-    pub(super) const fn new(place: Place, len: u32, record: Record) -> Self {
+    pub(super) fn new(place: Place, frame_len: u32, record: Record) -> Self {
+        let len = frame_len.saturating_sub(record.error_len());
         Self { place, len, record }
     }
 }

@@ -85,10 +85,10 @@ impl Marks {
         }
     }
 
-    /// Adds a record, and with it any that are missing before it. A read reports those as damaged.
-    pub(super) const fn push(&mut self, index: u16, offset: u32, len: u32) {
+    /// Adds a record, and with it any that are missing before it. A read reports those as damaged. `uncounted` is a part of `len`.
+    pub(super) const fn push(&mut self, index: u16, offset: u32, len: u32, uncounted: u32) {
         self.live_records += index + 1 - self.count;
-        self.live_bytes += offset + len - self.end;
+        self.live_bytes += offset + len - self.end - uncounted;
         (self.count, self.last, self.end) = (index + 1, offset, offset + len);
     }
 

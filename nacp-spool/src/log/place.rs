@@ -27,6 +27,10 @@ impl Place {
         }
     }
 
+    pub(crate) fn shares_segment_with(self, other: Self) -> bool {
+        self.segment == other.segment
+    }
+
     /// Returns the span of only this record.
     pub(crate) const fn alone(self) -> Span {
         self..Self::new(self.segment, self.index + 1, 0)

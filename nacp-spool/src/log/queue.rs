@@ -21,6 +21,8 @@ pub(crate) struct Queue {
     unsaved_removals: usize,
     /// The records that reads have found damaged since the last [`take_damaged`](Self::take_damaged).
     damaged: u64,
+    /// Its part of the volume's tally.
+    tallied: u64,
 }
 
 impl Queue {
@@ -33,6 +35,7 @@ impl Queue {
             head: Place::FIRST,
             unsaved_removals: 0,
             damaged: 0,
+            tallied: 0,
         }
     }
 
@@ -58,6 +61,30 @@ impl Queue {
 
     pub(crate) const fn load(&self) -> Load {
         self.load
+    }
+
+    pub(super) fn file_bytes(&self) -> u64 {
+        self.segments.values().map(Segment::file_len).sum()
+    }
+
+    /// Returns the bytes of its frames, including the removed ones.
+    pub(super) fn used(&self) -> u64 {
+        self.segments.values().map(Segment::used).sum()
+    }
+
+    /// Counts all durable records in the tally.
+    pub(super) fn raise_tally(&mut self, volume: &mut Volume) {
+        let durable = self.segments.values().map(Segment::durable_records).sum();
+        volume.retally(std::mem::replace(&mut self.tallied, durable), durable);
+    }
+
+    /// Takes the removed records out of the tally, which must be saved before their removal is.
+    pub(super) fn lower_tally(&mut self, volume: &mut Volume) {
+        if self.tallied > 0 {
+            let durable = self.segments.values().map(Segment::durable_records).sum();
+            let lowered = self.tallied.min(durable);
+            volume.retally(std::mem::replace(&mut self.tallied, lowered), lowered);
+        }
     }
 
     pub(super) fn has_files(&self) -> bool {
@@ -105,7 +132,7 @@ impl Queue {
         must_sync: bool,
     ) -> Result<(), StorageError> {
         while !bodies.is_empty() {
-            let limit = volume.segment_limit();
+            let limit = volume.segment_limit(self.kind);
             let last = self.segments.values_mut().next_back();
             let room = last.as_ref().map_or(0, |it| it.room_for(bodies, limit));
             let Some(last) = last.filter(|_| room > 0) else {
@@ -121,8 +148,11 @@ impl Queue {
     }
 
     fn add_segment(&mut self, volume: &mut Volume) -> Result<(), StorageError> {
-        // So only the last segment can have unsynced records.
-        self.sync(volume)?;
+        // So only the last segment can have unsynced records. One that has lost its name has failed a send already.
+        match self.sync(volume) {
+            Err(error) if error.is_not_found() => {}
+            synced => synced?,
+        }
         self.close_last(volume);
         let (number, salt) = (volume.next_number()?, volume.random().next() as u32);
         let name = SegmentName {
@@ -198,14 +228,18 @@ impl Queue {
         segment.is_some_and(|segment| segment.is_live(place.index))
     }
 
-    /// Returns the span and the live bytes of each segment whose live records take at most a quarter of it.
+    /// Returns the span and the live bytes of each segment whose live records take at most so many eighths of it.
     ///
     /// An open segment may still fill up. It counts only on a full disk, and only if it is worth the pages of its successor.
-    pub(crate) fn sparse_segments(&self, is_disk_full: bool) -> impl Iterator<Item = (Span, u64)> {
+    pub(crate) fn sparse_segments(
+        &self,
+        eighths: u64,
+        is_disk_full: bool,
+    ) -> impl Iterator<Item = (Span, u64)> {
         let is_sparse = move |segment: &&Segment| {
             let (live, used) = (segment.live(), segment.used());
             let is_final = !segment.is_open() || (is_disk_full && used >= MIN_REPLACED);
-            is_final && live.records > 0 && live.bytes <= used / 4
+            is_final && live.records > 0 && 8 * live.bytes <= eighths * used
         };
         let sparse = self.segments.values().filter(is_sparse);
         sparse.map(|segment| (segment.span(), segment.live().bytes))
@@ -220,7 +254,9 @@ impl Queue {
         volume: &mut Volume,
         keeps_open: bool,
     ) -> Result<(), StorageError> {
-        let mut result = Ok(());
+        self.lower_tally(volume);
+        // A disk that refuses this may be full, and the deletions are what frees it.
+        let mut result = volume.save_marker();
         self.unsaved_removals = 0;
         self.segments.retain(|_, segment| {
             let is_reused = keeps_open && segment.is_open() && segment.used() < MAX_REUSED;
@@ -231,7 +267,16 @@ impl Queue {
             };
             stays | step.map_err(|error| result = Err(error)).is_err()
         });
-        volume.sync_removals().and(result)
+        let synced = volume.sync_removals();
+        volume.save_marker().and(synced).and(result)
+    }
+
+    /// Removes all records in memory, without reading them. Returns their number.
+    pub(crate) fn clear(&mut self) -> u64 {
+        for segment in self.segments.values_mut() {
+            segment.remove(0..segment.span().end.index, 0);
+        }
+        std::mem::take(&mut self.load).records
     }
 
     /// Makes the next save record where the queue ends.

@@ -42,6 +42,8 @@ pub(super) struct Segment {
     durability: Durability,
     /// The last frames, if they are confirmed but not synced.
     unsynced: Vec<u8>,
+    /// How many of the first records are known to be durable.
+    durable: u16,
 }
 
 #[derive(Debug)]
@@ -73,6 +75,7 @@ impl Segment {
             is_open: true,
             durability: Durability::Written,
             unsynced: Vec::new(),
+            durable: 0,
         }
     }
 
@@ -87,14 +90,19 @@ impl Segment {
         let (slots, value) = Slots::load(disk, &this.name, salt)?;
         this.slots = slots;
         this.marks = Marks::decode(&value).unwrap_or_else(Marks::new);
-        this.saved_end = this.marks.end();
+        (this.saved_end, this.durable) = (this.marks.end(), this.marks.count());
         let offsets = this.marks.end()..this.allocated;
         let indexes = this.marks.count()..MAX_RECORDS;
         let mut scanner = Scanner::new(disk, &this.name, salt, offsets, indexes);
         while let Some(head) = scanner.next_head()? {
-            if scanner.body(&head)?.is_some() {
+            if let Some(body) = scanner.body(&head)? {
                 this.is_open &= head.offset == this.marks.end();
-                this.marks.push(head.index, head.offset, head.len);
+                this.marks.push(
+                    head.index,
+                    head.offset,
+                    head.len,
+                    Record::error_len_of(body),
+                );
                 this.has_unsaved_marks = true;
             }
         }
@@ -115,6 +123,16 @@ impl Segment {
 
     pub(super) const fn live(&self) -> Load {
         self.marks.load()
+    }
+
+    /// Returns how many of its live records a power cut would leave.
+    pub(super) fn durable_records(&self) -> u64 {
+        let unsynced = (self.durable..self.marks.count()).filter(|index| self.is_live(*index));
+        self.live().records - unsynced.count() as u64
+    }
+
+    pub(super) const fn file_len(&self) -> u64 {
+        self.allocated as u64
     }
 
     /// Returns the bytes of all its records, including the removed ones.
@@ -195,7 +213,15 @@ impl Segment {
         written.inspect_err(|_| self.close(disk))?;
         for body in bodies {
             let (index, offset) = (self.marks.count(), self.marks.end());
-            self.marks.push(index, offset, stored_len(body) as u32);
+            self.marks.push(
+                index,
+                offset,
+                stored_len(body) as u32,
+                Record::error_len_of(body),
+            );
+        }
+        if matches!(self.durability, Durability::Synced) {
+            self.durable = self.marks.count();
         }
         self.has_unsaved_marks |= self.marks.end() - self.saved_end >= MAX_UNSAVED;
         Ok(())
@@ -214,6 +240,7 @@ impl Segment {
         let written = disk.write(&self.name, start.into(), frames);
         written.map_err(StorageError::of)?;
         if !must_sync && self.unsynced.len() + frames.len() <= MAX_UNSYNCED {
+            disk.check_name(&self.name).map_err(StorageError::of)?;
             self.unsynced.extend_from_slice(frames);
             return Ok(());
         }
@@ -234,10 +261,14 @@ impl Segment {
         let rewritten = self.rewrite(disk);
         let synced = rewritten.and_then(|()| disk.sync(&self.name).map_err(StorageError::of_sync));
         match &synced {
-            Ok(()) => (self.durability, self.unsynced) = (Durability::Synced, Vec::new()),
+            Ok(()) => {
+                (self.durability, self.unsynced) = (Durability::Synced, Vec::new());
+                self.durable = self.marks.count();
+            }
             // The file has been deleted. That must not keep its successor from taking records.
             Err(error) if error.is_not_found() => {
-                (self.is_open, self.unsynced) = (false, Vec::new())
+                (self.is_open, self.unsynced) = (false, Vec::new());
+                self.durable = self.marks.count();
             }
             Err(error) => self.durability = Durability::Doubtful(error.clone()),
         }

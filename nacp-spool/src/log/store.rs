@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use nacp::AppId;
+
 use super::batch::Entry;
 use super::load::Load;
 use super::names::{Kind, SegmentName, check_format};
@@ -19,6 +21,8 @@ pub(crate) struct Contents {
     pub(crate) volume: Volume,
     /// A store without a readable record has no known destination.
     pub(crate) stores: Vec<(Option<Destination>, Store)>,
+    /// How many records the files lack, compared with the tally.
+    pub(crate) vanished: u64,
 }
 
 impl Contents {
@@ -38,6 +42,14 @@ impl Contents {
                 store.load_segment(&mut volume, name, *len)?;
             }
         }
+        let present = found.values().map(|it| it.load().records).sum();
+        // A bad sector may hide records that a later open finds.
+        let is_complete = found.values().all(|it| it.unreadable.is_none());
+        let vanished = if is_complete {
+            volume.saved_tally().saturating_sub(present)
+        } else {
+            0
+        };
         let mut stores: Vec<(_, Store)> = Vec::new();
         for mut store in found.into_values() {
             let destination = store.find_destination(&mut volume)?;
@@ -50,7 +62,11 @@ impl Contents {
                 None => stores.push((destination, store)),
             }
         }
-        Ok(Self { volume, stores })
+        Ok(Self {
+            volume,
+            stores,
+            vanished,
+        })
     }
 }
 
@@ -125,6 +141,7 @@ impl Store {
     pub(crate) fn repair(&mut self, volume: &mut Volume) -> (u64, Option<StorageError>) {
         self.calls.repair(volume);
         self.dead.repair(volume);
+        volume.keep_for_retries(self.dead.load().bytes);
         (self.torn_ends, self.unreadable.take())
     }
 
@@ -145,6 +162,25 @@ impl Store {
 
     pub(crate) fn has_files(&self) -> bool {
         self.calls.has_files() || self.dead.has_files()
+    }
+
+    pub(crate) fn file_bytes(&self) -> u64 {
+        self.calls.file_bytes() + self.dead.file_bytes()
+    }
+
+    /// Returns the bytes of dead letters that the caps do not count: their errors, and removed letters whose file remains.
+    pub(crate) fn error_bytes(&self) -> u64 {
+        self.dead.used().saturating_sub(self.dead.load().bytes)
+    }
+
+    pub(crate) fn raise_tally(&mut self, volume: &mut Volume) {
+        self.calls.raise_tally(volume);
+        self.dead.raise_tally(volume);
+    }
+
+    pub(crate) fn lower_tally(&mut self, volume: &mut Volume) {
+        self.calls.lower_tally(volume);
+        self.dead.lower_tally(volume);
     }
 
     /// Returns the number of records that reads have found damaged since the last call.
@@ -203,14 +239,62 @@ impl Store {
         from: Kind,
         to: Kind,
     ) -> Result<(), StorageError> {
-        let bodies: Vec<_> = entries.iter().map(|it| it.record.encode()).collect();
-        let mut rest = &bodies[..];
-        let target = self.queue(to);
-        let copied = volume.with_reserve(|volume| target.append(volume, &mut rest, true));
-        for entry in &entries[..entries.len() - rest.len()] {
+        let (count, copied) = self.copy(volume, entries, to);
+        for entry in &entries[..count] {
             self.queue(from).remove(entry.place, entry.len);
         }
         copied
+    }
+
+    /// Appends copies of records, and returns how many of them are durable.
+    fn copy(
+        &mut self,
+        volume: &mut Volume,
+        entries: &[Entry],
+        to: Kind,
+    ) -> (usize, Result<(), StorageError>) {
+        if entries.is_empty() {
+            return (0, Ok(()));
+        } else if to == Kind::Dead {
+            let added: u64 = entries.iter().map(|it| u64::from(it.len)).sum();
+            volume.keep_for_retries(self.dead.load().bytes + added);
+        }
+        let bodies: Vec<_> = entries.iter().map(|it| it.record.encode()).collect();
+        let mut rest = &bodies[..];
+        let target = self.queue(to);
+        let copied = volume.with_reserve(to, |volume| target.append(volume, &mut rest, true));
+        (entries.len() - rest.len(), copied)
+    }
+
+    /// Makes the oldest dead letters, or else records, the newest of `target`, for its app. Returns their number, which is zero only if
+    /// none is left.
+    pub(crate) fn redirect(
+        &mut self,
+        volume: &mut Volume,
+        (target, app): (&mut Self, &AppId),
+        limit: Load,
+    ) -> Result<u64, StorageError> {
+        // New sends would otherwise keep the letters waiting.
+        for kind in [Kind::Dead, Kind::Calls] {
+            let source = self.queue(kind);
+            let mut batch = source.read(volume, source.span(), limit)?;
+            if batch.entries.is_empty() {
+                batch.unreadable.map_or(Ok(()), Err)?;
+                continue;
+            }
+            for Entry { record, .. } in &mut batch.entries {
+                (record.call.to, record.call.among) = (Some(app.clone()), None);
+                record.was_moved = false;
+            }
+            let (count, copied) = target.copy(volume, &batch.entries, kind);
+            for entry in &batch.entries[..count] {
+                source.remove(entry.place, entry.len);
+            }
+            return copied
+                .and(source.save(volume, false))
+                .map(|()| count as u64);
+        }
+        Ok(0)
     }
 
     /// See [`Queue::save`].

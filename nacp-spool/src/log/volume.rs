@@ -1,8 +1,8 @@
-//! What all queues of a spool share: the disk, the numbering of files, the reserve, and the counts of lost records.
+//! What all queues of a spool share: the disk, the numbering of files, the reserve, and the marker with its counts.
 
 use bytes::{Buf as _, BufMut as _};
 
-use super::names::{MARKER, RESERVE, SegmentName};
+use super::names::{Kind, MARKER, RESERVE, SegmentName};
 use super::slots::{SLOTS_BYTES, Slots};
 use crate::config::Config;
 use crate::disk::Disk;
@@ -24,15 +24,20 @@ pub(crate) struct Volume {
     random: Random,
     last_number: u64,
     segment_limit: u32,
-    /// The length of the reserve, and what it has beyond a quarter of a segment.
+    /// The length of the reserve, and what it has even for an empty spool.
     reserved: u64,
     min_reserve: u64,
+    /// The part of the reserve that new dead letters must leave for their retry.
+    kept: u64,
     /// Whether a file has been removed since the folder was synced.
     has_unsynced_removal: bool,
     /// `None` until the marker has its full length.
     marker: Option<Slots>,
     pub(crate) losses: Losses,
-    saved_losses: Losses,
+    /// The files hold at least so many records and dead letters. An open that finds fewer knows that some have vanished.
+    tally: u64,
+    /// What the marker holds, unless a write of it has failed.
+    saved: Option<(Losses, u64)>,
 }
 
 impl Volume {
@@ -43,12 +48,13 @@ impl Volume {
         seed: u64,
     ) -> Result<Self, StorageError> {
         let len_of = |name: &str| Some(files.iter().find(|file| file.0 == name)?.1);
-        let (mut marker, mut losses) = (None, Losses::default());
+        let (mut marker, mut losses, mut tally) = (None, Losses::default(), 0);
         if len_of(MARKER) == Some(SLOTS_BYTES.into()) {
             let (slots, value) = Slots::load(&mut *disk, MARKER, MARKER_SALT)?;
             let mut value = &value[..];
             losses.evicted = value.try_get_u64_le().unwrap_or_default();
             losses.damaged = value.try_get_u64_le().unwrap_or_default();
+            tally = value.try_get_u64_le().unwrap_or_default();
             marker = Some(slots);
         }
         let segments = files.iter().filter_map(|it| SegmentName::parse(&it.0));
@@ -60,10 +66,12 @@ impl Volume {
             segment_limit: config.segment_limit(),
             reserved: len_of(RESERVE).unwrap_or_default(),
             min_reserve: config.min_reserve,
+            kept: 0,
             has_unsynced_removal: false,
             marker,
             losses,
-            saved_losses: losses,
+            tally: 0,
+            saved: Some((losses, tally)),
         })
     }
 
@@ -81,8 +89,20 @@ impl Volume {
         &mut *self.disk
     }
 
-    pub(super) const fn segment_limit(&self) -> u32 {
-        self.segment_limit
+    pub(crate) const fn has_marker(&self) -> bool {
+        self.marker.is_some()
+    }
+
+    pub(crate) const fn has_reserve(&self) -> bool {
+        self.reserved > 0
+    }
+
+    /// Segments of dead letters are smaller, since a retry on a full disk has to copy one before it can delete it.
+    pub(super) fn segment_limit(&self, kind: Kind) -> u32 {
+        match kind {
+            Kind::Calls => self.segment_limit,
+            Kind::Dead => (self.segment_limit / 4).max(self.segment_limit.min(64 << 10)),
+        }
     }
 
     pub(crate) const fn random(&mut self) -> &mut Random {
@@ -132,13 +152,29 @@ impl Volume {
         Ok(())
     }
 
-    /// Grows the reserve to what compacting a queue of so many bytes can need. New records are stored only after that, so they never take
-    /// its space.
-    pub(crate) fn fit_reserve(&mut self, queue_bytes: u64) -> Result<(), StorageError> {
-        let segment = queue_bytes
-            .min(self.segment_limit.into())
-            .next_power_of_two();
-        let wanted = self.min_reserve + segment.min(self.segment_limit.into()) / 4;
+    /// Returns what a retry needs to move one segment of so many bytes of dead letters.
+    fn retry_space(&self, bytes: u64) -> u64 {
+        let segment = u64::from(self.segment_limit(Kind::Dead));
+        self.min_reserve + bytes.min(segment).next_power_of_two().min(segment)
+    }
+
+    /// Grows the reserve to what a store of so many bytes can need for a compaction, and then for a retry. New records are stored only
+    /// after that, so they never take its space.
+    pub(crate) fn fit_reserve(&mut self, store_bytes: u64) -> Result<(), StorageError> {
+        let limit = u64::from(self.segment_limit);
+        let segment = store_bytes.min(limit).next_power_of_two().min(limit);
+        let for_retries = self.retry_space(store_bytes).max(self.kept);
+        self.grow_reserve(self.min_reserve + segment / 4 + for_retries)
+    }
+
+    /// Keeps enough of the reserve for the retry of so many bytes of dead letters.
+    pub(super) fn keep_for_retries(&mut self, bytes: u64) {
+        if bytes > 0 {
+            self.kept = self.kept.max(self.retry_space(bytes));
+        }
+    }
+
+    fn grow_reserve(&mut self, wanted: u64) -> Result<(), StorageError> {
         if wanted <= self.reserved {
             return Ok(());
         } else if self.reserved == 0 {
@@ -147,11 +183,14 @@ impl Volume {
         // It needs no sync: the space is taken at once, and the next open sees what a power cut has left.
         let zeros = vec![0; (wanted - self.reserved) as usize];
         let written = self.disk.write(RESERVE, self.reserved, &zeros);
-        match written.map_err(StorageError::of) {
+        match written
+            .and_then(|()| self.disk.check_name(RESERVE))
+            .map_err(StorageError::of)
+        {
             Ok(()) => self.reserved = wanted,
             Err(error) if error.is_not_found() && self.reserved > 0 => {
                 self.reserved = 0;
-                return self.fit_reserve(queue_bytes);
+                return self.grow_reserve(wanted);
             }
             Err(error) => {
                 drop(self.disk.truncate(RESERVE, self.reserved));
@@ -161,32 +200,63 @@ impl Volume {
         Ok(())
     }
 
-    /// Runs a write that lets the spool drain, and gives it the reserve if the disk is full.
+    /// Runs a write that lets the spool drain, and gives it the reserve if the disk is full. One that stores dead letters must leave
+    /// the space that their retry needs.
     pub(super) fn with_reserve(
         &mut self,
+        target: Kind,
         mut write: impl FnMut(&mut Self) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
+        let kept = if target == Kind::Dead { self.kept } else { 0 };
+        self.grow_reserve(kept)?;
         match write(self) {
-            Err(error) if error.is_disk_full() && self.reserved > 0 => {
+            Err(error) if error.is_disk_full() && self.reserved > kept => {
                 self.remove(RESERVE)?;
                 self.reserved = 0;
                 self.sync_removals()?;
+                self.grow_reserve(kept)?;
                 write(self)
             }
             written => written,
         }
     }
 
-    pub(crate) fn save_losses(&mut self) -> Result<(), StorageError> {
-        if let Some(marker) = &mut self.marker
-            && self.losses != self.saved_losses
-        {
-            let mut value = Vec::new();
-            value.put_u64_le(self.losses.evicted);
-            value.put_u64_le(self.losses.damaged);
-            marker.save(&mut *self.disk, MARKER, MARKER_SALT, &value)?;
-            self.saved_losses = self.losses;
+    /// Returns the tally that the open has read, until the marker is saved.
+    pub(crate) fn saved_tally(&self) -> u64 {
+        self.saved.map_or(0, |(_, tally)| tally)
+    }
+
+    /// Replaces one queue's part of the tally.
+    pub(super) const fn retally(&mut self, old: u64, new: u64) {
+        self.tally = self.tally - old + new;
+    }
+
+    /// Saves the losses and the tally if they have changed. A marker that somebody has deleted is created again.
+    pub(crate) fn save_marker(&mut self) -> Result<(), StorageError> {
+        if Some((self.losses, self.tally)) == self.saved {
+            return Ok(());
         }
+        self.saved = None;
+        match self.write_marker() {
+            Err(error) if error.is_not_found() => {
+                self.marker = None;
+                self.write_marker()
+            }
+            written => written,
+        }
+    }
+
+    fn write_marker(&mut self) -> Result<(), StorageError> {
+        if self.marker.is_none() {
+            self.claim()?;
+        }
+        let mut value = Vec::new();
+        for number in [self.losses.evicted, self.losses.damaged, self.tally] {
+            value.put_u64_le(number);
+        }
+        let marker = self.marker.get_or_insert_default();
+        marker.save(&mut *self.disk, MARKER, MARKER_SALT, &value)?;
+        self.saved = Some((self.losses, self.tally));
         Ok(())
     }
 }

@@ -7,20 +7,43 @@ use crate::log::Place;
 use crate::random::Random;
 
 /// So many failures in a row are taken for an outage. Retries are counted apart, so one record cannot cause that.
-const OUTAGE: u8 = 8;
+pub(super) const OUTAGE: u8 = 8;
 
 /// The time between the starts of two probes doubles from the first to the last, and is shortened by up to half at random.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 const LAST_DELAY: Duration = Duration::from_secs(10);
 
+/// The pause between probes if the app's link will report its return.
+const REST: Duration = Duration::from_secs(60);
+
 /// Probes take turns, since any one record may be at fault.
-const ROTATION: [Source; 5] = [
+const ROTATION: [Source; 6] = [
     Source::Returned,
     Source::Fresh,
     Source::Suspect,
     Source::Sweep,
     Source::Ahead,
+    Source::Method,
 ];
+
+/// When the next probe is due.
+#[derive(Debug, Default)]
+pub(super) struct Backoff {
+    next: Option<Instant>,
+    delay: Duration,
+}
+
+impl Backoff {
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        self.next.is_none_or(|at| at <= now)
+    }
+
+    pub(super) fn start(&mut self, now: Instant, random: &mut Random) {
+        self.delay = (2 * self.delay).clamp(FIRST_DELAY, LAST_DELAY);
+        let jitter = self.delay / 2 * (random.next() % 1024) as u32 / 1024;
+        self.next = Some(now + (self.delay - jitter));
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Health {
@@ -31,8 +54,7 @@ pub(super) struct Health {
     /// Whether the destination has not been online since a call failed to reach it.
     is_away: bool,
     probe: Option<Place>,
-    next_probe: Option<Instant>,
-    delay: Duration,
+    backoff: Backoff,
     turn: usize,
     /// Selects the kind of the next look ahead.
     looks_ahead: u64,
@@ -77,7 +99,7 @@ impl Health {
 
     /// Returns the sources from which a probe may be taken now, in the order of their priority.
     pub(super) fn probes(&self, now: Instant) -> impl Iterator<Item = Source> {
-        let is_due = self.probe.is_none() && self.next_probe.is_none_or(|at| at <= now);
+        let is_due = self.probe.is_none() && self.backoff.is_due(now);
         // No record is at fault while none leaves, so the same one probes and the order is kept.
         let turn = if self.is_unreachable() { 0 } else { self.turn };
         let has_arrived = matches!(
@@ -85,12 +107,16 @@ impl Health {
             Some(Verdict::Failed | Verdict::Unanswered)
         );
         let sources = ROTATION.into_iter().cycle().skip(turn).take(ROTATION.len());
-        sources.filter(move |source| match source {
-            Source::Ahead => is_due && has_arrived && self.is_down(),
-            Source::Returned | Source::Suspect | Source::Fresh | Source::Sweep => {
-                is_due && !self.open_sources().contains(source)
-            }
-        })
+        [Source::Scout]
+            .into_iter()
+            .chain(sources)
+            .filter(move |source| match source {
+                Source::Scout => self.probe.is_none() && self.is_down() && !self.is_unreachable(),
+                Source::Ahead | Source::Method => is_due && has_arrived && self.is_down(),
+                Source::Returned | Source::Suspect | Source::Fresh | Source::Sweep => {
+                    is_due && !self.open_sources().contains(source)
+                }
+            })
     }
 
     pub(super) fn start_probe(
@@ -100,10 +126,20 @@ impl Health {
         source: Source,
         random: &mut Random,
     ) {
-        self.delay = (2 * self.delay).clamp(FIRST_DELAY, LAST_DELAY);
-        let jitter = self.delay / 2 * (random.next() % 1024) as u32 / 1024;
-        (self.probe, self.next_probe) = (Some(place), Some(now + (self.delay - jitter)));
-        self.turn = ROTATION.iter().take_while(|it| **it != source).count() + 1;
+        self.probe = Some(place);
+        if let Some(index) = ROTATION.iter().position(|it| *it == source) {
+            self.backoff.start(now, random);
+            self.turn = index + 1;
+        }
+    }
+
+    pub(super) const fn is_probing(&self) -> bool {
+        self.probe.is_some()
+    }
+
+    /// Leaves it to [`handle_online`](Self::handle_online) to end the wait.
+    pub(super) fn rest(&mut self, now: Instant) {
+        self.backoff.next = Some(now + REST);
     }
 
     pub(super) const fn looks_ahead(&self) -> u64 {
@@ -135,20 +171,19 @@ impl Health {
     fn succeed(&mut self, is_retry: bool) {
         if is_retry || self.is_down() || self.retry_failures < OUTAGE {
             self.retry_failures = 0;
-            self.delay = Duration::ZERO;
+            self.backoff.delay = Duration::ZERO;
         }
-        (self.first_failures, self.last_failure, self.next_probe) = (0, None, None);
+        (self.first_failures, self.last_failure, self.backoff.next) = (0, None, None);
         // The same look is likely to find another good record.
         self.looks_ahead = self.looks_ahead.saturating_sub(1);
     }
 
     /// The window stays closed until a probe succeeds. So a record that crashes the server takes no others with it.
-    pub(super) const fn handle_online(&mut self) {
-        self.is_away = false;
-        (self.delay, self.next_probe) = (Duration::ZERO, None);
+    pub(super) fn handle_online(&mut self) {
+        (self.is_away, self.backoff) = (false, Backoff::default());
     }
 
     pub(super) const fn next_probe(&self) -> Option<Instant> {
-        self.next_probe
+        self.backoff.next
     }
 }

@@ -30,6 +30,8 @@ pub(super) struct Retries {
     /// In strict order, the one failed record keeps its timer.
     is_ordered: bool,
     sweep: Sweep,
+    /// Where a method that has recovered was passed. The sweep covers this first, and then continues.
+    urgent: Option<Span>,
 }
 
 #[derive(Debug)]
@@ -48,6 +50,7 @@ impl Retries {
             capacity: config.timed_retries.max(config.window),
             is_ordered: config.is_ordered,
             sweep: Sweep::Idle,
+            urgent: None,
         }
     }
 
@@ -125,16 +128,31 @@ impl Retries {
         }
     }
 
+    pub(super) fn sweep_now(&mut self, span: Span) {
+        let start = self
+            .urgent
+            .as_ref()
+            .map_or(span.start, |it| it.start.min(span.start));
+        self.urgent = Some(start..span.end);
+    }
+
+    pub(super) const fn is_urgent(&self) -> bool {
+        self.urgent.is_some()
+    }
+
     /// Returns what remains of the running sweep.
     pub(super) fn sweep(&self) -> Option<Span> {
         match &self.sweep {
+            _ if self.is_urgent() => self.urgent.clone(),
             Sweep::Running { rest, .. } => Some(rest.clone()),
             Sweep::Idle | Sweep::Due(_) => None,
         }
     }
 
     pub(super) fn advance_sweep(&mut self, now: Instant, next: Place) {
-        if let Sweep::Running { rest, repeats } = &mut self.sweep {
+        if let Some(urgent) = self.urgent.take() {
+            self.urgent = Some(next..urgent.end).filter(|rest| !rest.is_empty());
+        } else if let Sweep::Running { rest, repeats } = &mut self.sweep {
             rest.start = next;
             if rest.is_empty() {
                 self.sweep = match repeats {

@@ -1,6 +1,7 @@
 //! Fixed scenarios with exact values. The oracle watches them too.
 
 mod delivery;
+mod methods;
 mod storage;
 
 use std::time::Duration;

@@ -52,6 +52,7 @@ enum Step {
     Disk(Faults),
     DamageRecord(usize, usize),
     DamageSlot,
+    DeleteSegment,
     SettleDead {
         revives: bool,
     },
@@ -64,6 +65,9 @@ struct Mix {
     has_disk_faults: bool,
     has_read_faults: bool,
     has_damage: bool,
+    loses_files: bool,
+    /// What half of the records are for, beside the main method.
+    other_method: Option<Fate>,
 }
 
 impl Mix {
@@ -104,6 +108,7 @@ impl Mix {
             26 => Step::SettleDead {
                 revives: dice.one_in(2),
             },
+            27 if self.loses_files => Step::DeleteSegment,
             _ => Step::Wait(Duration::from_millis(
                 dice.pick(&[1, 10, 30, 100, 1500, 40_000]),
             )),
@@ -119,7 +124,9 @@ impl Mix {
             Fate::Crashes,
             Fate::ResponseLost,
         ];
-        let fate = if dice.one_in(self.failing_records) {
+        let fate = if let Some(fate) = self.other_method.filter(|_| dice.one_in(2)) {
+            fate
+        } else if dice.one_in(self.failing_records) {
             dice.pick(&fates)
         } else {
             Fate::Good
@@ -168,6 +175,10 @@ fn apply(world: &mut World, step: Step) {
         }
         Step::Disk(faults) => world.faults(|current| *current = faults),
         Step::DamageRecord(number, back) => world.damage(number, back),
+        Step::DeleteSegment => {
+            world.medium.state().fatal_operation = None;
+            world.delete_segment();
+        }
         Step::DamageSlot => damage_slot(world),
         Step::SettleDead { revives } => {
             let mut letters = world.dead_letters();
@@ -206,11 +217,18 @@ pub(super) fn run(seed: u64, traces: bool) -> BTreeSet<&'static str> {
         has_disk_faults: dice.one_in(3),
         has_read_faults: dice.one_in(6),
         has_damage: dice.one_in(6),
+        loses_files: seed % 7 == 3,
+        other_method: [Fate::MethodRemoved, Fate::MethodHangs]
+            .get(seed as usize % 8)
+            .copied(),
     };
     if traces {
         println!("{:?}", world.config);
     }
     world.start();
+    if seed % 3 == 1 {
+        world.connect_gateway();
+    }
     for _ in 0..dice.pick(&[20, 60, 120]) {
         let step = mix.step(&mut world);
         if traces {
@@ -253,7 +271,15 @@ fn check_independence(world: &mut World, mix: &Mix) {
         );
     }
     let is_good = |(to, fate): (usize, Fate)| {
-        to >= away && !matches!(fate, Fate::Poison | Fate::Hangs | Fate::Crashes)
+        to >= away
+            && !matches!(
+                fate,
+                Fate::Poison
+                    | Fate::Hangs
+                    | Fate::Crashes
+                    | Fate::MethodRemoved
+                    | Fate::MethodHangs
+            )
     };
     let mut held = Vec::new();
     // Probes give each failing record its turn, which takes up to 200 s if it crashes the server. Some records need 13 turns.

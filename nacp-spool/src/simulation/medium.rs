@@ -150,6 +150,13 @@ impl State {
         change(&mut file.durable);
     }
 
+    /// Deletes a file behind the spool's back.
+    pub(super) fn delete(&mut self, name: &str) {
+        self.names.remove(name);
+        self.durable_names.remove(name);
+        self.unsynced_names.retain(|(other, _)| other != name);
+    }
+
     fn file(&mut self, name: &str) -> io::Result<&mut File> {
         let id = self.names.get(name).ok_or(ErrorKind::NotFound)?;
         Ok(self.files.get_mut(id).unwrap())
@@ -299,6 +306,10 @@ impl Disk for Medium {
             true => Err(io::Error::other("the sync has failed")),
             false => Ok(()),
         }
+    }
+
+    fn check_name(&mut self, name: &str) -> io::Result<()> {
+        self.state().file(name).map(drop)
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {

@@ -5,14 +5,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nacp::AppId;
+
 use super::medium::Medium;
 use crate::config::{Config, Overflow};
 use crate::effect::Notice;
 use crate::error::SendError;
-use crate::log::{Contents, Load};
+use crate::log::{Contents, Load, stored_len};
 use crate::record::{CallId, Destination, Record};
 use crate::schedule::Verdict;
 use crate::status::Status;
+
+/// The method of most records. The others always fail, so their records may be passed, and this one's never are.
+pub(super) const MAIN_METHOD: &str = "report";
 
 /// What is known of one send. Its number is its index.
 #[derive(Clone)]
@@ -59,6 +64,7 @@ pub(super) struct Oracle {
     loss_reports: u64,
     last_storage_error: Option<Duration>,
     has_had_power_cut: bool,
+    pub(super) has_lost_file: bool,
     /// A disk that refuses writes, or a damaged slot, lifts the bound on repeats. One that fails reads can change the order.
     pub(super) has_had_disk_fault: bool,
     pub(super) has_had_read_fault: bool,
@@ -79,6 +85,7 @@ impl Oracle {
             loss_reports: 0,
             last_storage_error: None,
             has_had_power_cut: false,
+            has_lost_file: false,
             has_had_disk_fault: false,
             has_had_read_fault: false,
             damaged: BTreeSet::new(),
@@ -88,6 +95,25 @@ impl Oracle {
 
     pub(super) fn number(&self, id: CallId) -> usize {
         *self.numbers.get(&id).expect("19.1.3 a call was never sent")
+    }
+
+    pub(super) fn stored_len(&self, number: usize) -> usize {
+        stored_len(&self.sent[number].record.encode()) as usize
+    }
+
+    /// Returns whether the disk and the files have had no fault.
+    pub(super) fn is_sound(&self) -> bool {
+        !self.has_had_disk_fault && !self.has_had_read_fault && self.damaged.is_empty()
+    }
+
+    /// The user has asked to move or delete the records of a destination. Those that move follow the ones that are there.
+    pub(super) fn hand_over(&mut self, from: &Destination, to: Option<&AppId>) {
+        for sent in self.sent.iter_mut().filter(|it| it.to == *from) {
+            (sent.is_deleted, sent.has_attempt) = (sent.is_deleted || to.is_none(), true);
+            if let Some(to) = to {
+                (sent.record.call.to, sent.to) = (Some(to.clone()), Destination::App(to.clone()));
+            }
+        }
     }
 
     pub(super) fn send(&mut self, record: Record) {
@@ -183,7 +209,8 @@ impl Oracle {
                 "19.2.4 a call passes a failed one: {number}"
             );
         }
-        if !std::mem::replace(&mut sent.has_attempt, true) {
+        let keeps_order = |sent: &Sent| config.is_ordered || sent.record.call.name == MAIN_METHOD;
+        if !std::mem::replace(&mut sent.has_attempt, true) && keeps_order(sent) {
             self.first_attempts.insert(number);
             let is_in_order = lane.last_first_attempt < Some(number);
             assert!(is_in_order, "19.2.1 calls start out of order: {number}");
@@ -191,8 +218,9 @@ impl Oracle {
             if lane.failures < 8 || config.is_ordered {
                 lane.last_first_attempt = Some(number);
             }
-            let is_untried =
-                |it: &&Sent| it.confirmed.is_some() && !it.has_attempt && !it.is_excused;
+            let is_untried = |it: &&Sent| {
+                it.confirmed.is_some() && !it.has_attempt && !it.is_excused && keeps_order(it)
+            };
             let to = &self.sent[number].to;
             let has_passed = self.sent[..number]
                 .iter()
@@ -372,9 +400,18 @@ impl Oracle {
         }
     }
 
-    fn read(&mut self, medium: &Medium) -> [Vec<usize>; 2] {
+    pub(super) fn read(&mut self, medium: &Medium) -> [Vec<usize>; 2] {
         let loaded = Contents::load(Box::new(medium.copy()), &self.config, 0);
-        let Contents { mut volume, stores } = loaded.expect("19.6.1 the spool does not open");
+        let Contents {
+            mut volume,
+            stores,
+            vanished,
+        } = loaded.expect("19.6.1 the spool does not open");
+        let may_be = self.has_lost_file || self.has_had_disk_fault || !self.damaged.is_empty();
+        assert!(
+            vanished == 0 || may_be,
+            "19.6.6 the tally is too high: by {vanished}"
+        );
         let mut found = [Vec::new(), Vec::new()];
         for (_, mut store) in stores {
             for (queue, found) in [&mut store.calls, &mut store.dead]

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::iter;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nacp::service::DetachedCall;
@@ -11,7 +12,7 @@ use nacp::{AppId, Payload};
 use nacp_test_support::dice::Dice;
 
 use super::medium::{Faults, Medium};
-use super::oracle::Oracle;
+use super::oracle::{MAIN_METHOD, Oracle};
 use crate::config::Config;
 use crate::dead_letter::DeadLetter;
 use crate::effect::{Attempt, AttemptKey, Effect, Notice, Outcome, Ticket};
@@ -19,7 +20,7 @@ use crate::engine::Engine;
 use crate::error::SendError;
 use crate::record::{CallId, Destination, Record};
 use crate::schedule::Verdict;
-use crate::status::Status;
+use crate::status::{Depth, Status};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Server {
@@ -47,6 +48,36 @@ pub(super) enum Fate {
     Crashes,
     /// The handler succeeds, and the first response is lost.
     ResponseLost,
+    /// The record is for a method of its own, which the server lacks.
+    MethodRemoved,
+    /// The record is for a method of its own, which never responds.
+    MethodHangs,
+}
+
+/// A link that all destinations share, with a buffer that takes everything.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Uplink {
+    pub(super) bytes_per_second: u64,
+    busy_until: Duration,
+    pub(super) longest_queue: Duration,
+}
+
+impl Uplink {
+    pub(super) const fn new(bytes_per_second: u64) -> Self {
+        Self {
+            bytes_per_second,
+            busy_until: Duration::ZERO,
+            longest_queue: Duration::ZERO,
+        }
+    }
+
+    /// Returns how long the bytes take to leave.
+    fn carry(&mut self, now: Duration, bytes: usize) -> Duration {
+        let own = Duration::from_micros(bytes as u64 * 1_000_000 / self.bytes_per_second);
+        self.busy_until = self.busy_until.max(now) + own;
+        self.longest_queue = self.longest_queue.max(self.busy_until - now);
+        self.busy_until - now
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,9 +102,13 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) dice: Dice,
     engine: Option<Engine<Pending>>,
+    depth: Depth,
     epoch: Instant,
     pub(super) now: Duration,
     pub(super) latency: Duration,
+    pub(super) uplink: Option<Uplink>,
+    /// The text of every error, in place of its verdict.
+    pub(super) error: Option<Arc<str>>,
     servers: BTreeMap<usize, Server>,
     busy_until: Duration,
     /// Each send's destination and fate.
@@ -81,6 +116,8 @@ pub(super) struct World {
     pub(super) unsettled: BTreeMap<usize, Rc<Cell<bool>>>,
     responses: BTreeMap<(Duration, AttemptKey), (usize, Verdict)>,
     backlog: Vec<(AttemptKey, usize)>,
+    /// That of each send's latest attempt.
+    timeouts: BTreeMap<usize, Duration>,
     /// When each crashed server returns.
     restarts: BTreeMap<usize, Duration>,
     /// Whether the files may hold records that the engine does not know, after a read error at the open or damage to a slot.
@@ -105,15 +142,19 @@ impl World {
             medium,
             dice: Dice::new(seed),
             engine: None,
+            depth: Depth::default(),
             epoch: tokio::time::Instant::now().into_std(),
             now: Duration::ZERO,
             latency: Duration::from_millis(10),
+            uplink: None,
+            error: None,
             servers: BTreeMap::new(),
             busy_until: Duration::ZERO,
             sends: Vec::new(),
             unsettled: BTreeMap::new(),
             responses: BTreeMap::new(),
             backlog: Vec::new(),
+            timeouts: BTreeMap::new(),
             restarts: BTreeMap::new(),
             has_hidden_records: false,
             attempts: Vec::new(),
@@ -161,7 +202,7 @@ impl World {
         let has_marker = self.medium.state().len_of("nacp-spool-1") == Some(8192);
         let (disk, seed) = (Box::new(self.medium.clone()), self.dice.next());
         match Engine::open(self.epoch + self.now, disk, self.config.clone(), seed) {
-            Ok(engine) => self.engine = Some(engine),
+            Ok(engine) => (self.engine, self.depth) = (Some(engine), Depth::default()),
             Err(error) => {
                 // Neither a bad sector nor a full disk keeps an existing spool from opening, except in strict order.
                 let is_faulty = faults.is_read_only
@@ -222,10 +263,15 @@ impl World {
         let number = self.sends.len();
         let mut call = DetachedCall::new(
             Some(app(destination)),
-            "report",
+            match fate {
+                Fate::MethodRemoved => "traces",
+                Fate::MethodHangs => "upload",
+                _ => MAIN_METHOD,
+            },
             Payload::byte_string(argument),
         );
-        call.timeout = Some(self.config.timeout);
+        // On a slow link, the spool chooses the timeout.
+        call.timeout = self.uplink.is_none().then_some(self.config.timeout);
         let record = Record::new(CallId::new((number as u128).to_le_bytes()), call);
         let ticket = Pending(number, Rc::default());
         self.unsettled.insert(number, Rc::clone(&ticket.1));
@@ -244,6 +290,7 @@ impl World {
     pub(super) fn cancel(&mut self, number: usize) {
         if let Some(is_cancelled) = self.unsettled.remove(&number) {
             is_cancelled.set(true);
+            self.engine.iter_mut().for_each(Engine::handle_cancelled);
         }
     }
 
@@ -268,6 +315,61 @@ impl World {
                 self.serve(key, number);
             }
             self.turn();
+        }
+    }
+
+    pub(super) fn connect_gateway(&mut self) {
+        let gateway = AppId::new("gateway").unwrap();
+        self.engine
+            .iter_mut()
+            .for_each(|engine| engine.handle_online(&gateway, true));
+        self.turn();
+    }
+
+    /// Moves or deletes all that is stored for a destination, and returns how many that was.
+    pub(super) fn hand_over(&mut self, from: usize, to: Option<usize>) -> u64 {
+        self.run(self.latency);
+        let (source, target) = (Destination::App(app(from)), to.map(app));
+        self.oracle.hand_over(&source, target.as_ref());
+        for (destination, _) in self.sends.iter_mut().filter(|it| it.0 == from) {
+            *destination = to.unwrap_or(from);
+        }
+        let (engine, now) = (self.engine.as_mut().unwrap(), self.epoch + self.now);
+        let total = match &target {
+            Some(to) => {
+                let steps = iter::repeat_with(|| engine.redirect(now, &source, to).unwrap().0);
+                steps.take_while(|count| *count > 0).sum()
+            }
+            None => engine.purge(now, &source).unwrap(),
+        };
+        self.turn();
+        total
+    }
+
+    /// Deletes a segment between a close and the next open, which must count exactly its records.
+    pub(super) fn delete_segment(&mut self) {
+        self.stop(Stop::Close);
+        let mut names = self.medium.state().names();
+        names.retain(|name| name.ends_with(".calls") || name.ends_with(".dead"));
+        let before = self.oracle.read(&self.medium).concat();
+        if let Some(name) = names.get(self.dice.roll(names.len().max(1))) {
+            self.medium.state().delete(name);
+            self.oracle.has_lost_file = true;
+        }
+        let after = self.oracle.read(&self.medium).concat();
+        let gone = before.iter().filter(|number| !after.contains(number));
+        let is_exact = self.oracle.is_sound();
+        gone.for_each(|number| self.oracle.damage(*number));
+        let mark = self.notices.len();
+        self.start();
+        if is_exact && after.len() < before.len() {
+            let first = self.notices.get(mark);
+            let is_counted = matches!(first, Some(Notice::Damaged(count)) if *count as usize == before.len() - after.len());
+            assert!(
+                is_counted,
+                "19.6.6 a deleted segment is not counted: {first:?}"
+            );
+            self.oracle.reached.insert("a vanished segment");
         }
     }
 
@@ -323,7 +425,13 @@ impl World {
             Vec::from_iter(iter::from_fn(|| engine.poll_effect())),
             engine.status(),
         );
+        self.depth.apply(engine.take_changes());
+        assert!(
+            self.depth.status() == status,
+            "19.4.1 the status misses a change: {status:?}"
+        );
         let is_dead = self.medium.state().is_dead();
+        let mut has_answered = false;
         for effect in effects {
             match effect {
                 Effect::Notify(_, notice) => {
@@ -331,18 +439,35 @@ impl World {
                     self.notices.push(notice);
                 }
                 // The driver gets the effects only after the turn.
-                Effect::Settle(..) | Effect::Call(_) | Effect::Recall(_) if is_dead => {}
+                Effect::Settle(..) | Effect::Call(_) | Effect::Recall(_) | Effect::Inquire(..)
+                    if is_dead => {}
                 Effect::Settle(Pending(number, _), result) => {
                     self.unsettled.remove(&number);
                     self.oracle.settle(self.now, number, &result, &status);
                     self.errors
                         .extend(result.err().map(|error| (number, error)));
                 }
-                Effect::Call(Attempt { key, id, call }) => {
-                    self.oracle.attempt(&Record::new(id, call));
+                Effect::Call(Attempt { key, id, mut call }) => {
                     let number = self.oracle.number(id);
+                    self.timeouts.insert(number, call.timeout.unwrap());
+                    call.timeout.take_if(|_| self.uplink.is_some());
+                    self.oracle.attempt(&Record::new(id, call));
                     self.attempts.push((self.now, number));
                     self.serve(key, number);
+                }
+                Effect::Inquire(lane, to) => {
+                    let is_silent = |(number, server): (&usize, &Server)| {
+                        to.app() == Some(&app(*number))
+                            && matches!(server, Server::Away | Server::Offline | Server::Silent)
+                    };
+                    let is_carrying = self
+                        .uplink
+                        .as_ref()
+                        .is_some_and(|it| it.busy_until > self.now);
+                    if !is_carrying && !self.servers.iter().any(is_silent) {
+                        self.engine.as_mut().unwrap().handle_queued(lane, 0);
+                        has_answered = true;
+                    }
                 }
                 Effect::Recall(lane) => {
                     let own = self
@@ -360,12 +485,18 @@ impl World {
             true => self.engine = None,
             false => self.oracle.end_turn(self.now),
         }
+        if has_answered {
+            self.turn();
+        }
     }
 
     fn serve(&mut self, key: AttemptKey, number: usize) {
         let (destination, fate) = &mut self.sends[number];
         let server = self.servers.get(destination).copied().unwrap_or(Server::Up);
         let (mut took, mut is_handled) = (self.latency, false);
+        if let Some(uplink) = &mut self.uplink {
+            took += uplink.carry(self.now, self.oracle.stored_len(number));
+        }
         if let Server::Sequential(millis) = server {
             self.busy_until = self.busy_until.max(self.now) + Duration::from_millis(millis);
             took += self.busy_until - self.now;
@@ -378,14 +509,14 @@ impl World {
                 Verdict::Interrupted
             }
             (Server::DatabaseDown, _) => Verdict::Failed,
-            (Server::Silent, _) | (_, Fate::Hangs) => Verdict::Unanswered,
+            (Server::Silent, _) | (_, Fate::Hangs | Fate::MethodHangs) => Verdict::Unanswered,
             (_, Fate::Crashes) => {
                 self.servers.insert(*destination, Server::Offline);
                 self.restarts
                     .insert(*destination, self.now + self.config.timeout * 3 / 2);
                 Verdict::Interrupted
             }
-            (_, Fate::Poison) => Verdict::Failed,
+            (_, Fate::Poison | Fate::MethodRemoved) => Verdict::Failed,
             (_, Fate::Permanent) => Verdict::Dead,
             (_, Fate::Good | Fate::FailsFor(0)) => Verdict::Delivered,
             (_, Fate::FailsFor(times)) => {
@@ -400,10 +531,11 @@ impl World {
         if is_handled || verdict == Verdict::Delivered {
             self.oracle.handle(number);
         }
+        let timeout = self.timeouts[&number];
         if verdict == Verdict::Interrupted {
-            took = self.config.timeout;
-        } else if verdict == Verdict::Unanswered || took > self.config.timeout {
-            (verdict, took) = (Verdict::Unanswered, self.config.timeout);
+            took = timeout;
+        } else if verdict == Verdict::Unanswered || took > timeout {
+            (verdict, took) = (Verdict::Unanswered, timeout);
         }
         self.responses
             .insert((self.now + took, key), (number, verdict));
@@ -450,7 +582,12 @@ impl World {
             self.backlog.retain(|(other, _)| *other != key);
             self.delivered
                 .extend((verdict == Verdict::Delivered).then_some(number));
-            let error = (verdict != Verdict::Delivered).then(|| format!("{verdict:?}").into());
+            let text = || {
+                self.error
+                    .clone()
+                    .unwrap_or_else(|| format!("{verdict:?}").into())
+            };
+            let error = (verdict != Verdict::Delivered).then(text);
             let outcome = Outcome {
                 key,
                 verdict,

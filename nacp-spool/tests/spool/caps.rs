@@ -86,3 +86,16 @@ async fn evictions_are_counted_and_logged_once_a_minute() {
         (vec![67, 68, 69], 67)
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_purge_admits_the_sends_that_wait_and_keeps_them() {
+    let site = Site::new().await;
+    let spool = site.builder().max_records(2).open().await.unwrap();
+    site.report(&spool, 0..2).await;
+    let full = spool.status().destinations[0].destination.clone();
+    let (_, purged) = tokio::join!(biased; site.report(&spool, 2..4), spool.purge(&full));
+    assert_eq!(purged.unwrap(), 2);
+    let _server = site.serve().await;
+    drain(&spool).await;
+    assert_eq!(site.table.readings(), [2, 3]);
+}

@@ -327,3 +327,48 @@ async fn a_record_is_delivered_although_the_user_of_its_device_has_changed() {
     drain(&spool).await;
     assert_eq!(site.table.readings(), [0, 1, 2]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_records_of_a_renamed_server_are_redirected_or_purged() {
+    for redirects in [true, false] {
+        let site = Site::new().await;
+        let spool = site.open().await;
+        let ids = site.report(&spool, 0..1000).await;
+        let renamed = site.server("billing").listen("here").start().await.unwrap();
+        sleep(5 * SECOND).await;
+        let old = spool.status().destinations[0].destination.clone();
+        let refused = spool.redirect(&old, site.app.app_id()).await;
+        assert!(matches!(refused, Err(SpoolError::SelfAddressed)));
+        let count = match redirects {
+            true => spool.redirect(&old, renamed.app_id()).await,
+            false => spool.purge(&old).await,
+        };
+        assert_eq!(count.unwrap(), 1000);
+        drain(&spool).await;
+        assert_eq!(site.table.ids(), if redirects { &ids[..] } else { &[] });
+        assert_eq!(
+            (spool.purge(&old).await.unwrap(), site.warnings()),
+            (0, Vec::new())
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_record_whose_handler_hangs_holds_up_the_next_for_a_second() {
+    let site = Site::new().await;
+    let hang = |_, _: Payload| std::future::pending::<Result<(), HandlerError>>();
+    let server = site.server("control").ability("hang", hang);
+    let _server = server.listen("here").start().await.unwrap();
+    let spool = site.open().await;
+    site.report(&spool, [0]).await;
+    drain(&spool).await;
+    let large = site
+        .app
+        .request::<()>("control", "hang", &"x".repeat(9 << 20));
+    spool.send(large).await.unwrap();
+    site.report(&spool, [1]).await;
+    sleep(SECOND / 2).await;
+    assert_eq!(site.table.readings(), [0]);
+    sleep(SECOND).await;
+    assert_eq!(site.table.readings(), [0, 1]);
+}

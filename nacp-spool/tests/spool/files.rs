@@ -231,3 +231,70 @@ async fn format_1_opens_whole() {
     );
     assert_eq!(site.warnings(), []);
 }
+
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
+async fn a_deleted_lock_file_admits_no_second_writer() {
+    let site = Site::new().await;
+    let _first = site.open().await;
+    fs::remove_file(site.path.join("lock")).unwrap();
+    let error = site.builder().open().await.unwrap_err();
+    assert!(matches!(error.kind(), OpenErrorKind::Locked));
+}
+
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
+async fn no_send_is_confirmed_into_a_file_that_has_lost_its_name() {
+    let changes: [fn(&Path, &Path); 3] = [
+        |path, _| fs::remove_file(path).unwrap(),
+        |path, other| fs::rename(path, other).unwrap(),
+        // As a restore does.
+        |path, other| {
+            fs::copy(path, other).unwrap();
+            fs::rename(other, path).unwrap();
+        },
+    ];
+    for (change, has_interval) in changes.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let site = Site::new().await;
+        let spool = match has_interval {
+            true => site.builder().sync_every(Duration::from_secs(60)),
+            false => site.builder(),
+        };
+        let spool = spool.open().await.unwrap();
+        site.report(&spool, [1]).await;
+        let segment = site.path.join(names(&site.path).pop_first().unwrap());
+        change(&segment, &site.path.with_extension("backup"));
+        let error = spool.send(site.control.report(2)).await.unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .ends_with("has been deleted, renamed or replaced"),
+            "{error}"
+        );
+        site.report(&spool, [3]).await;
+        spool.close().await.unwrap();
+        let (spool, _server) = (site.open().await, site.serve().await);
+        drain(&spool).await;
+        let (readings, lost) = (site.table.readings(), spool.status().damaged);
+        assert!(
+            (readings.as_slice(), lost) == (&[3], 1) || (readings.as_slice(), lost) == (&[1, 3], 0),
+            "{readings:?}, {lost}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_and_the_next_open_count_a_deleted_segment() {
+    let site = Site::new().await;
+    let spool = site.open().await;
+    site.report(&spool, 0..5).await;
+    spool.close().await.unwrap();
+    fs::remove_file(site.path.join(names(&site.path).pop_first().unwrap())).unwrap();
+    assert_eq!(Snapshot::read(&site.path).unwrap().status().damaged, 5);
+    let spool = site.open().await;
+    spool.close().await.unwrap();
+    assert_eq!(
+        (spool.status().damaged, site.reasons()),
+        (5, vec![("damaged".to_owned(), 5)])
+    );
+}

@@ -19,16 +19,18 @@ fn the_window_opens_after_the_first_response() {
     world.send(0, Fate::Good, 600);
     drain(&mut world, 1);
     let rounds = world.attempts.chunk_by(|a, b| a.0 == b.0);
-    assert_eq!(Vec::from_iter(rounds.map(<[_]>::len)), [4, 256, 256, 84]);
+    assert_eq!(Vec::from_iter(rounds.map(<[_]>::len)), [4, 222, 256, 118]);
     assert_eq!(world.delivered, numbers(0..600));
 }
 
 #[test]
 fn large_records_fill_the_window_by_their_bytes() {
     let mut world = started(Config::default());
-    (0..4).for_each(|_| world.offer(0, Fate::Good, 3 << 20));
+    (0..5).for_each(|_| world.offer(0, Fate::Good, 3 << 20));
     world.turn();
-    assert_eq!(world.attempts.len(), 3);
+    drain(&mut world, 1);
+    let rounds = world.attempts.chunk_by(|a, b| a.0 == b.0);
+    assert_eq!(Vec::from_iter(rounds.map(<[_]>::len)), [1, 3, 1]);
 }
 
 #[test]
@@ -230,7 +232,7 @@ fn in_strict_order_a_failure_blocks_and_a_dead_letter_does_not() {
 #[test]
 fn a_kill_at_the_worst_moment_repeats_four_windows() {
     let mut world = started(Config::default());
-    world.send(0, Fate::Good, 4);
+    world.send(0, Fate::Good, 100);
     world.run(2 * SECOND);
     world.send(0, Fate::Good, 3000);
     world.run(3 * world.latency);
@@ -303,4 +305,48 @@ fn the_destinations_are_limited_until_one_drains() {
     world.run(2 * SECOND);
     world.send(1024, Fate::Good, 1);
     assert_eq!(world.status().records, 1);
+}
+
+#[test]
+fn an_absent_app_is_probed_once_a_minute_unless_it_may_be_behind_a_gateway() {
+    for (has_gateway, expected) in [(false, 10..=10), (true, 60..=120)] {
+        let mut world = started(Config::default());
+        if has_gateway {
+            world.connect_gateway();
+        }
+        world.set_server(0, Server::Away);
+        world.send(0, Fate::Good, 1);
+        world.run(100 * SECOND);
+        let before = world.attempts.len();
+        world.run(600 * SECOND);
+        assert!(expected.contains(&(world.attempts.len() - before)));
+        world.set_server(0, Server::Up);
+        drain(&mut world, 1);
+    }
+}
+
+#[test]
+fn records_and_letters_move_to_another_app_in_order_or_are_purged() {
+    for (to, expected) in [
+        (Some(1), [vec![2001], numbers(1..2001), vec![0]].concat()),
+        (None, vec![2001]),
+    ] {
+        let mut world = started(Config::default());
+        world.send(0, Fate::Permanent, 1);
+        world.run(SECOND);
+        (0..2).for_each(|destination| world.set_server(destination, Server::Away));
+        world.send(0, Fate::Good, 2000);
+        world.send(1, Fate::Good, 1);
+        assert_eq!(world.hand_over(0, to), 2001);
+        world.restart(Stop::PowerCut);
+        world.sends[0].1 = Fate::Good;
+        let letters = world.dead_letters();
+        world.settle_dead(letters, true);
+        world.set_server(1, Server::Up);
+        drain(&mut world, 1);
+        assert_eq!(
+            (world.delivered.clone(), world.status()),
+            (expected, crate::Status::default())
+        );
+    }
 }

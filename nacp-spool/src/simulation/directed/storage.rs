@@ -10,7 +10,7 @@ use crate::simulation::generate::small_config;
 use crate::simulation::world::{Fate, Server, Stop, World};
 
 /// The marker, and the reserve of [`small_config`].
-const EMPTY: usize = 8192 + (9 << 10) + 150;
+const EMPTY: usize = 8192 + (18 << 10) + 150 + 600;
 
 /// Returns a world in which records wait for a server that is away.
 fn waiting(config: Config, count: usize) -> World {
@@ -281,9 +281,9 @@ fn an_open_after_a_kill_reads_the_summaries_and_not_the_records() {
     world.stop(Stop::Kill);
     world.medium.state().bytes_read = 0;
     world.start();
-    // Of 200 records, it reads the first window, and what the slots and reading ahead add.
+    // Of 200 records, it reads the first, and what the slots and reading ahead add.
     let read = world.medium.state().bytes_read / 100_000;
-    assert_eq!((segments(&world).len(), read), (5, 8));
+    assert_eq!((segments(&world).len(), read), (5, 2));
 }
 
 #[test]
@@ -385,7 +385,146 @@ fn a_segment_that_has_been_emptied_is_reported() {
     (8..16).for_each(|number| world.oracle.damage(number));
     world.notices.clear();
     world.start();
-    assert!(matches!(world.notices[..], [Notice::Torn(1)]));
+    assert!(matches!(
+        world.notices[..],
+        [Notice::Damaged(8), Notice::Torn(1)]
+    ));
+}
+
+#[test]
+fn the_records_of_a_deleted_or_zeroed_segment_are_counted_once() {
+    for (how, seconds) in [(Stop::Close, 0), (Stop::Kill, 61), (Stop::PowerCut, 61)] {
+        for is_deleted in [true, false] {
+            let mut world = waiting(small_config(), 24);
+            world.run(seconds * SECOND);
+            world.stop(how);
+            let name = segments(&world).remove(1);
+            match is_deleted {
+                true => world.medium.state().delete(&name),
+                false => world.medium.state().corrupt(&name, |bytes| bytes.fill(0)),
+            }
+            (8..16).for_each(|number| world.oracle.damage(number));
+            world.start();
+            world.restart(Stop::PowerCut);
+            assert_eq!(
+                deliver(&mut world),
+                [numbers(0..8), numbers(16..24)].concat()
+            );
+            assert_eq!(world.status().damaged, 8);
+        }
+    }
+}
+
+#[test]
+fn a_deleted_marker_is_created_again_or_reported_at_the_open() {
+    let mut world = waiting(small_config(), 3);
+    world.medium.state().delete("nacp-spool-1");
+    world.restart(Stop::Close);
+    let is_reported = |world: &World| {
+        world
+            .notices
+            .iter()
+            .any(|it| matches!(it, Notice::Storage(_)))
+    };
+    assert!(!is_reported(&world));
+    world.medium.state().delete("nacp-spool-1");
+    world.restart(Stop::Kill);
+    assert!(is_reported(&world));
+    assert_eq!(deliver(&mut world), numbers(0..3));
+}
+
+#[test]
+fn a_steady_sender_does_not_write_the_tally() {
+    let mut world = started(Config::default());
+    for _ in 0..200 {
+        world.send(0, Fate::Good, 1);
+        world.run(SECOND * 7 / 10);
+    }
+    let marker = world
+        .medium
+        .state()
+        .contents()
+        .into_iter()
+        .find(|it| it.0 == "nacp-spool-1");
+    assert_eq!(marker.unwrap().1, [0; 8192]);
+}
+
+#[test]
+fn dead_letters_that_fill_the_disk_can_be_retried_while_the_server_is_away() {
+    for batch in [1, usize::MAX] {
+        let mut world = started(Config {
+            segment_bytes: 256 << 10,
+            ..Config::default()
+        });
+        world.faults(|faults| faults.capacity = Some(1 << 20));
+        while world.errors.len() < 10 {
+            world.offer(0, Fate::Permanent, 8000);
+            world.turn();
+            world.run(SECOND / 10);
+        }
+        world.restart(Stop::Close);
+        world.run(60 * SECOND);
+        world.set_server(0, Server::Away);
+        let letters = world.dead_letters();
+        assert!(letters.len() > 50);
+        for letters in letters.chunks(batch) {
+            assert_eq!(
+                world.settle_dead(letters.to_vec(), true),
+                Some(letters.len())
+            );
+        }
+        world.faults(|faults| faults.capacity = None);
+        world.finish();
+    }
+}
+
+#[test]
+fn the_errors_of_dead_letters_evict_nothing_and_take_a_part_of_the_cap() {
+    let mut world = started(Config {
+        max_bytes: 1000 * 74,
+        overflow: crate::Overflow::Evict,
+        ..Config::default()
+    });
+    world.error = Some("x".repeat(1000).into());
+    for _ in 0..10 {
+        world.send(0, Fate::Permanent, 100);
+        world.run(SECOND);
+    }
+    world.restart(Stop::Kill);
+    let status = world.status();
+    assert_eq!(
+        (
+            status.dead_letters,
+            status.dead_letter_bytes,
+            status.evicted
+        ),
+        (1000, 74_000, 0)
+    );
+    let mut lens = Vec::from_iter(world.dead_letters().iter().map(|it| it.error.len()));
+    lens.dedup();
+    assert_eq!(lens, [1000, 32]);
+}
+
+#[test]
+fn failing_records_do_not_let_the_files_outgrow_the_cap() {
+    let mut world = started(Config {
+        max_bytes: 2 << 20,
+        overflow: crate::Overflow::Evict,
+        ..Config::default()
+    });
+    for number in 0..1800 {
+        let fate = if number % 3 == 0 {
+            Fate::MethodRemoved
+        } else {
+            Fate::Good
+        };
+        world.offer(0, fate, 4000);
+        world.turn();
+        world.run(SECOND / 100);
+    }
+    world.run(2 * SECOND);
+    let used = world.medium.state().used();
+    assert!(used <= 3 << 20, "{used}");
 }
 
 #[test]
