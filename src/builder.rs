@@ -393,13 +393,15 @@ macro_rules! forwarded {
 
 forwarded! {
     /// Sets how long a transmitted message may remain unacknowledged before its connection is
-    /// considered lost. Default 10 s; must not be zero.
+    /// considered lost. While the peer's messages arrive, that can take twelve times as long.
+    /// Default 10 s; must not be zero.
     ack_timeout: Duration;
     /// Sets how long a disconnected app's link and queued messages are retained. Pending operations
     /// fail when this period expires. Default 120 s; must not be zero.
     reconnect_grace: Duration;
     /// Sets the interval between heartbeats, which detect dead connections. With `None`, the app
-    /// sends no heartbeats but still responds to them. Default 60 s; must not be zero.
+    /// sends no heartbeats but still responds to them. Default 60 s; must not be zero. TCP keepalive
+    /// follows a longer interval, unless [`tcp`](Self::tcp) sets it.
     heartbeat_interval: Option<Duration>;
     /// Sets how long subscribing, unsubscribing and [`disconnect`](NApp::disconnect) wait for a
     /// response, and how long [`terminate`](NApp::terminate) waits in total. Default 10 s; must not
@@ -529,6 +531,9 @@ impl Builder {
         let mut sockets = self.sockets.unix_world_accessible(has_policy);
         if let Some(bytes) = self.max_message_bytes {
             sockets = sockets.options(|options| limited(options, bytes));
+        }
+        if let Some(interval) = config.get_heartbeat_interval() {
+            sockets = sockets.options(|options| options.heartbeat_interval(interval));
         }
         let transport = self.transport.unwrap_or_else(|| Arc::new(sockets));
 

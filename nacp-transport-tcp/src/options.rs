@@ -4,6 +4,8 @@ use nacp_proto::{ChunkSize, ReassemblyLimits};
 
 use crate::budget::Budget;
 
+const KEEPALIVE: Duration = Duration::from_secs(60);
+
 /// The limits, timeouts and socket options of a connection.
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -13,6 +15,7 @@ pub struct Options {
     pub(crate) write_stall_timeout: Duration,
     pub(crate) flush_timeout: Duration,
     pub(crate) keepalive: Option<Duration>,
+    has_own_keepalive: bool,
     pub(crate) unsent_bytes: Option<u32>,
     pub(crate) send_buffer: Option<u32>,
     pub(crate) budget: Option<Budget>,
@@ -65,11 +68,24 @@ impl Options {
         self
     }
 
-    /// Sets the idle time before TCP keepalive probes, which then repeat every 10 s. Default 60 s.
+    /// Sets the idle time before TCP keepalive probes, which then repeat every 10 s. Default 60 s,
+    /// or as [`heartbeat_interval`](Self::heartbeat_interval) implies; at most 32,767 s apply.
     /// `None` disables them.
     #[must_use]
     pub const fn keepalive(mut self, after: Option<Duration>) -> Self {
         self.keepalive = after;
+        self.has_own_keepalive = true;
+        self
+    }
+
+    /// States how often the layer above sends a heartbeat. If that is less than once a minute,
+    /// keepalive probes start a minute after a heartbeat was due, so that they cost a working
+    /// connection nothing. An explicit [`keepalive`](Self::keepalive) takes precedence.
+    #[must_use]
+    pub fn heartbeat_interval(mut self, interval: Duration) -> Self {
+        if !self.has_own_keepalive && interval > KEEPALIVE {
+            self.keepalive = Some(interval.saturating_add(KEEPALIVE));
+        }
         self
     }
 
@@ -105,7 +121,8 @@ impl Default for Options {
             connect_timeout: Duration::from_secs(10),
             write_stall_timeout: Duration::from_secs(30),
             flush_timeout: Duration::from_secs(10),
-            keepalive: Some(Duration::from_secs(60)),
+            keepalive: Some(KEEPALIVE),
+            has_own_keepalive: false,
             unsent_bytes: Some(256 << 10),
             send_buffer: None,
             budget: None,

@@ -9,6 +9,8 @@ use crate::Options;
 
 /// How long the operating system waits between two questions whether a silent peer lives.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Linux refuses a longer idle time.
+const MAX_KEEPALIVE: Duration = Duration::from_secs(32_767);
 
 /// Sets what must be set before a socket is connected.
 pub(crate) fn prepare(socket: &TcpSocket, options: &Options) -> io::Result<()> {
@@ -46,7 +48,7 @@ fn set_options(stream: &TcpStream, options: &Options) -> io::Result<()> {
     }
     if let Some(after) = options.keepalive {
         let keepalive = TcpKeepalive::new()
-            .with_time(after)
+            .with_time(after.min(MAX_KEEPALIVE))
             .with_interval(KEEPALIVE_INTERVAL);
         socket.set_tcp_keepalive(&keepalive)?;
     }

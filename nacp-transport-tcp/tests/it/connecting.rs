@@ -184,6 +184,28 @@ async fn options_of_the_socket_are_set() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+async fn keepalive_follows_rare_heartbeats_unless_it_is_set() {
+    let seconds = Duration::from_secs;
+    let own = Options::default().keepalive(Some(seconds(45)));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for (options, heartbeats, expected) in [
+        (Options::default(), seconds(5), 60),
+        (Options::default(), seconds(60), 60),
+        (Options::default(), seconds(600), 660),
+        (Options::default(), Duration::MAX, 32_767),
+        (own, seconds(600), 45),
+    ] {
+        let address = listener.local_addr().unwrap();
+        let stream = TcpStream::connect(address).await.unwrap();
+        let copy = socket2::SockRef::from(&stream).try_clone().unwrap();
+        let options = options.heartbeat_interval(heartbeats);
+        let _connection = nacp_transport_tcp::Connection::from_tcp(stream, &options).unwrap();
+        assert_eq!(copy.tcp_keepalive_time().unwrap(), seconds(expected));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
 async fn an_unresponsive_first_address_does_not_hold_up_the_next() {
     let (silent, _queued) = silent_listener().await;
     let live = TcpListener::bind("127.0.0.1:0").await.unwrap();
