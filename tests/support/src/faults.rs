@@ -133,6 +133,11 @@ impl Faults {
         self.rules.send_modify(|rules| rules.speed = Some(speed));
     }
 
+    /// Undoes [`slow`](Self::slow).
+    pub fn full_speed(&self) {
+        self.rules.send_modify(|rules| rules.speed = None);
+    }
+
     /// Closes new connections at once, or no longer.
     pub fn refuse(&self, refuses: bool) {
         self.rules.send_modify(|rules| rules.refuses = refuses);

@@ -10,6 +10,8 @@ use crate::fleet::{Fleet, has_short_tokens, name};
 
 /// The readings that an agent is busy with when it is killed.
 const BURST: usize = 30;
+/// The bytes per second of a slow link. A tenth of that is less than an agent's readings need.
+const SLOW: u64 = 30_000;
 
 #[derive(Debug, Clone, Copy)]
 pub enum AgentFault {
@@ -25,16 +27,19 @@ pub enum AgentFault {
     LostResponse,
     /// Its packets vanish, until it has noticed that and dropped the link.
     Silence,
+    /// It drains a backlog over a slow link, whose rate then falls tenfold.
+    Slow,
 }
 
 impl AgentFault {
     /// Noticing a silence takes over 10 s. The first fault needs an agent with short tokens.
-    pub const QUICK: [Self; 5] = [
+    pub const QUICK: [Self; 6] = [
         Self::ExpiredToken,
         Self::Kill,
         Self::KillOffline,
         Self::Outage,
         Self::LostResponse,
+        Self::Slow,
     ];
 
     pub async fn inject(self, fleet: &Fleet, agent: usize, duration: Duration) {
@@ -65,8 +70,10 @@ impl AgentFault {
                 // A connection that has lost bytes must not continue.
                 disconnect(fleet, agent);
             }
+            Self::Slow => drain_slowly(fleet, agent).await,
         }
         sleep(duration).await;
+        device.network.full_speed();
         device.gets_tokens.set(true);
         device.network.both(Flow::Pass);
         device.network.refuse(false);
@@ -89,6 +96,20 @@ async fn kill_while_sending(fleet: &Fleet, agent: usize) {
         .await;
     fleet.kill_agent(agent).await;
     fleet.start_agent(agent);
+}
+
+async fn drain_slowly(fleet: &Fleet, agent: usize) {
+    let (first, timeouts) = fleet.read(agent, |it| (it.offered, it.timeouts));
+    fleet.devices[agent].network.slow(SLOW);
+    (0..200).for_each(|_| fleet.offer(agent));
+    for (speed, readings) in [(SLOW, 100), (SLOW / 10, 150)] {
+        fleet.devices[agent].network.slow(speed);
+        fleet
+            .wait(agent, "drain slowly", |it| it.stored >= first + readings)
+            .await;
+    }
+    let added = fleet.read(agent, |it| it.timeouts) - timeouts;
+    assert_eq!(added, 0, "the slow link of {} timed out", name(agent));
 }
 
 fn disconnect(fleet: &Fleet, agent: usize) {

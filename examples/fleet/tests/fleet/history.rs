@@ -8,6 +8,8 @@ use tokio::time::Instant;
 
 use crate::fleet::{AGENTS, number};
 
+const TIMEOUTS: [&str; 2] = ["ack-timeout", "heartbeat-timeout"];
+
 pub struct History {
     pub agents: Vec<Agent>,
     /// The newest configuration. Each is higher than the last.
@@ -35,6 +37,8 @@ pub struct Agent {
     pub speed: Option<u64>,
     pub is_online: bool,
     pub dropped_links: u64,
+    /// How often either side has taken its link offline for a missing ACK or heartbeat.
+    pub timeouts: u64,
     /// The state of its link at the current server, unless that has none.
     pub at_server: Option<String>,
     pub refusals: u64,
@@ -96,6 +100,7 @@ impl History {
             ["link", "control", state, cause] => {
                 agent.is_online = state == "online";
                 agent.dropped_links += u64::from(state == "dropped");
+                agent.timeouts += u64::from(TIMEOUTS.contains(&cause));
                 self.count(format!("agents' links {state}: {cause}"), 1);
             }
             _ => return None,
@@ -120,7 +125,9 @@ impl History {
                 self.count("expired tokens refused", 1);
             }
             ["link", name, state, cause] => {
-                self.agents[number(name)?].at_server = (state != "dropped").then(|| state.into());
+                let agent = &mut self.agents[number(name)?];
+                agent.at_server = (state != "dropped").then(|| state.into());
+                agent.timeouts += u64::from(TIMEOUTS.contains(&cause));
                 self.count(format!("server's links {state}: {cause}"), 1);
             }
             _ => return None,

@@ -1,4 +1,4 @@
-//! Runs 20 real agents and their server under kills, deploys, expired tokens and outages beyond the grace period.
+//! Runs 20 real agents and their server under kills, deploys, expired tokens, slow links and outages beyond the grace period.
 //!
 //! `NACP_CHAOS` is the duration in seconds; by default the main faults happen once each.
 //! `NACP_SEED` fixes the sequence of faults, though not their timing.
