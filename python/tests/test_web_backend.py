@@ -43,7 +43,8 @@ def test_two_processes_start_follow_and_abort_a_job_across_a_restart_of_the_hub(
         assert (one.put("june?pages=1").status_code, one.put("k" * 257 + "?pages=1").status_code) == (409, 422)
         before = until(done)
         bob = {"x-user": "bob"}
-        assert (one.get("june", headers=bob).status_code, one.delete("june", headers=bob).json()) == (404, {"aborted": False})
+        assert one.get("june", headers=bob).status_code == 404
+        assert one.delete("june", headers=bob).json() == {"aborted": False}
         process.kill()
         process.wait()
         until(lambda: one.put("june?pages=9999").json()["detail"].endswith("; nothing was sent"))
