@@ -272,7 +272,7 @@ impl Link {
     pub(crate) fn has_lost_record(&mut self, route: &mut Peer, out: &mut Out) -> bool {
         let overdue = self
             .gateway()
-            .and(self.outbound.overdue(&self.cx, out.now()));
+            .and_then(|_| self.outbound.overdue(&self.cx, out.now()));
         overdue.is_some_and(|record| self.liveness.is_lost(&self.cx, record, route, out))
     }
 

@@ -119,7 +119,8 @@ impl Path {
 
     fn check(&mut self) {
         for site in 0..2 {
-            assert_eq!(self.world.changes(site, NAMES[1 - site]).len(), 1);
+            let changes = self.world.changes(site, NAMES[1 - site]);
+            assert!(changes.len() == 1, "a slow link stays online: {changes:?}");
             let events = self.world.sites[site].events.iter();
             let received = events.filter(|(_, it)| matches!(it, Event::Notified { .. }));
             assert_eq!(

@@ -54,7 +54,7 @@ impl Liveness {
         if keeps_original_rule || !is_within(self.heard, timeout, now) {
             return None;
         }
-        let oldest = oldest.or(self.heartbeat.awaited())?;
+        let oldest = oldest.or_else(|| self.heartbeat.awaited())?;
         let overdue = &mut self.delay.get_or_insert_default().overdue;
         overdue.take_if(|(known, _)| known != oldest);
         let (_, since) = overdue.get_or_insert_with(|| (oldest.clone(), now));
