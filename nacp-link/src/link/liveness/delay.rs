@@ -71,9 +71,14 @@ impl Liveness {
         now: Instant,
     ) -> bool {
         let window = cx.config.ack_timeout;
-        let deadlines = [ack_deadline, self.deadline(), self.next_heartbeat()];
+        // A heartbeat's response waits behind all that the app has queued, so it counts from the app's last message.
+        let heartbeat = [self.deadline(), self.next_heartbeat()]
+            .into_iter()
+            .flatten()
+            .min();
+        let heartbeat = heartbeat.and_then(|due| Some(due).max(self.heard));
         // Our own connection says nothing of the app, so it must not excuse a silent one for ever.
-        let first = deadlines.into_iter().flatten().min();
+        let first = ack_deadline.into_iter().chain(heartbeat).min();
         let is_route_busy =
             route.has_moved(window, now) && is_within(first, cx.config.reconnect_grace, now);
         is_route_busy || self.has_moved(window, now)
