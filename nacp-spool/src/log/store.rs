@@ -290,9 +290,8 @@ impl Store {
             for entry in &batch.entries[..count] {
                 source.remove(entry.place, entry.len);
             }
-            return copied
-                .and(source.save(volume, false))
-                .map(|()| count as u64);
+            let saved = source.save(volume, false);
+            return copied.and(saved).map(|()| count as u64);
         }
         Ok(0)
     }
