@@ -56,6 +56,8 @@ pub enum Workload {
     F2,
     /// Bytes and packets of an idle hour over TLS.
     F3,
+    /// F3 with a heartbeat every 10 minutes.
+    F4,
     /// Durable records from one sender, with a sync for each.
     D1,
     /// Durable records from 64 senders.
@@ -68,6 +70,10 @@ pub enum Workload {
     D5,
     /// A spool with 10,000,000 records waiting, and one with 1,000.
     D6,
+    /// Calls beside a backlog that drains at 16 kB/s and 600 ms. Needs root.
+    D7,
+    /// D7 at 1 Mbit/s and 100 ms. Needs root.
+    D8,
     /// Durable jobs, one at a time.
     J1,
     /// Durable jobs from 64 concurrent callers.
@@ -88,7 +94,11 @@ impl Workload {
     }
 
     pub fn needs_path(self) -> bool {
-        (Workload::N1..=Workload::N3).contains(&self)
+        (Workload::N1..=Workload::N3).contains(&self) || self.drains_slowly()
+    }
+
+    pub fn drains_slowly(self) -> bool {
+        matches!(self, Workload::D7 | Workload::D8)
     }
 
     pub fn needs_watches(self) -> bool {
@@ -96,11 +106,11 @@ impl Workload {
     }
 
     pub fn needs_fleet(self) -> bool {
-        (Workload::F1..=Workload::F3).contains(&self)
+        (Workload::F1..=Workload::F4).contains(&self)
     }
 
     pub fn needs_spool(self) -> bool {
-        (Workload::D1..=Workload::D6).contains(&self)
+        (Workload::D1..=Workload::D8).contains(&self)
     }
 
     pub fn runs_jobs(self) -> bool {
@@ -110,7 +120,7 @@ impl Workload {
     /// The longest that one cell may run.
     pub fn limit(self) -> Duration {
         let is_long = self.needs_spool() || self.needs_fleet() || self >= Workload::J5;
-        Duration::from_secs(if is_long { 900 } else { 120 })
+        Duration::from_secs(if is_long { 1500 } else { 120 })
     }
 
     pub fn name(self) -> &'static str {
@@ -140,12 +150,15 @@ impl Workload {
             Workload::F1 => "f1",
             Workload::F2 => "f2",
             Workload::F3 => "f3",
+            Workload::F4 => "f4",
             Workload::D1 => "d1",
             Workload::D2 => "d2",
             Workload::D3 => "d3",
             Workload::D4 => "d4",
             Workload::D5 => "d5",
             Workload::D6 => "d6",
+            Workload::D7 => "d7",
+            Workload::D8 => "d8",
             Workload::J1 => "j1",
             Workload::J2 => "j2",
             Workload::J3 => "j3",
@@ -194,6 +207,8 @@ pub enum PeerId {
     NatsJetstream,
     /// MQTT QoS 1 publishing, acknowledged by mosquitto
     Mqtt,
+    /// The same with a window of 20 instead of 100
+    MqttNarrow,
     /// MQTT QoS 1 request and response over two topics
     MqttRpc,
     /// Typed nacp requests with a timeout and a handler that awaits; events to a subscriber
@@ -235,7 +250,8 @@ impl PeerId {
     pub fn suits(self, workload: Workload) -> bool {
         let spools = (PeerId::NacpSpool..=PeerId::Append).contains(&self);
         self.runs_jobs() == workload.runs_jobs()
-            && (spools == workload.needs_spool() || self == PeerId::Mqtt)
+            && (spools == workload.needs_spool()
+                || matches!(self, PeerId::Mqtt | PeerId::MqttNarrow))
     }
 
     /// Whether it is built only with the feature `full`.
@@ -252,6 +268,7 @@ impl PeerId {
             PeerId::NacpSpool if matches!(workload, Workload::D3 | Workload::D4) => {
                 Some(PeerId::Mqtt)
             }
+            PeerId::NacpSpool if workload.drains_slowly() => Some(PeerId::Mqtt),
             PeerId::NacpSpool => Some(PeerId::Sqlite),
             PeerId::NacpStream => Some(PeerId::GrpcStream),
             PeerId::NacpRaw => Some(PeerId::TarpcReady),
@@ -276,7 +293,7 @@ impl PeerId {
     pub fn broker(self) -> Option<BrokerKind> {
         match self {
             PeerId::Nats | PeerId::NatsJetstream => Some(BrokerKind::Nats),
-            PeerId::Mqtt | PeerId::MqttRpc => Some(BrokerKind::Mosquitto),
+            PeerId::Mqtt | PeerId::MqttNarrow | PeerId::MqttRpc => Some(BrokerKind::Mosquitto),
             PeerId::NacpRelay => Some(BrokerKind::Gateway),
             _ => None,
         }
@@ -309,13 +326,18 @@ impl PeerId {
             _ if !self.suits(workload) => {
                 Some("message, spool and job workloads have separate peers")
             }
+            (NacpSpool | Mqtt | MqttNarrow, _) if workload.drains_slowly() => None,
+            (MqttNarrow, _) => Some("it only shows what the window changes on a slow link"),
+            (Nats, Workload::F4) => Some("only nacp and mqtt-rpc are set up for a metered link"),
             (Nacp | MqttRpc | Nats, _) if workload.needs_fleet() => None,
             _ if workload.needs_fleet() => Some("only nacp, mqtt-rpc and nats are set up with TLS"),
             (RawStream, Workload::S2 | Workload::S6) => None,
             (RawStream, _) => Some("it only shows what the proxy allows an upload"),
             (NacpSpool, _) | (Mqtt, Workload::D3 | Workload::D4) => None,
             (_, Workload::D6) => Some("it compares the spool with itself"),
-            (Sqlite | Append, Workload::D3 | Workload::D4) => Some("it delivers nothing"),
+            (Sqlite | Append, Workload::D3 | Workload::D4 | Workload::D7 | Workload::D8) => {
+                Some("it delivers nothing")
+            }
             (Mqtt, _) if workload.needs_spool() => Some("its client stores nothing on disk"),
             (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
                 Some("it measures the hub")

@@ -30,6 +30,9 @@ use crate::{
 
 type Metrics = Vec<(&'static str, f64)>;
 
+/// The time between keep-alives on a metered link.
+const METERED_INTERVAL: Duration = Duration::from_secs(600);
+
 /// A server and its client library, with TLS and otherwise their defaults.
 trait System: 'static {
     type Caller: Peer;
@@ -52,10 +55,12 @@ struct Site {
     keys: Keys,
     folder: TempDir,
     flavor: Flavor,
+    /// Whether `METERED_INTERVAL` replaces the default.
+    is_metered: bool,
 }
 
 impl Site {
-    fn new(flavor: Flavor) -> Result<Self> {
+    fn new(flavor: Flavor, is_metered: bool) -> Result<Self> {
         // Below the ephemeral ports, so that no client takes the port while the server is down.
         let first = 20_000 + (std::process::id() % 1_000) as u16 * 10;
         let free = (first..first + 10)
@@ -66,6 +71,7 @@ impl Site {
             keys: Keys::in_folder(folder.path()),
             folder,
             flavor,
+            is_metered,
         })
     }
 
@@ -99,7 +105,7 @@ impl Site {
 }
 
 pub async fn run(peer: PeerId, workload: Workload, flavor: Flavor, scale: f64) -> Result<Sample> {
-    let site = Site::new(flavor)?;
+    let site = Site::new(flavor, workload == Workload::F4)?;
     let metrics = match peer {
         PeerId::Nacp => measure::<nacp::Nacp>(workload, site, scale).await?,
         PeerId::MqttRpc => measure::<mqtt::Mqtt>(workload, site, scale).await?,

@@ -1,5 +1,7 @@
-//! The workloads of streams over a path that delays packets, so that TCP's own congestion control has its effect.
+//! The workloads over a path that delays packets, so that TCP's own congestion control has its effect.
 
+mod calls;
+mod drain;
 mod hosts;
 mod relay;
 
@@ -16,15 +18,17 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
 use tokio::{
-    task::{JoinHandle, JoinSet},
+    task::JoinHandle,
     time::{sleep, sleep_until},
 };
 
-use self::relay::{Relay, Shape};
+use self::{
+    calls::Calls,
+    relay::{Relay, Shape},
+};
 use crate::{
     cells::{PeerId, Workload},
-    children::Server,
-    measure::quantile,
+    children::{Broker, Server},
     peers::{
         self, Kind, bare_stream, payload,
         streaming::{DOWNLOAD_CHUNK, SMALL, StreamPeer},
@@ -45,6 +49,15 @@ const FAST: Shape = Shape {
     round_trip: ROUND_TRIP,
     buffer: ROUND_TRIP,
 };
+const CRAWLING: Shape = Shape {
+    bits_per_second: 8.0 * 16e3,
+    round_trip: Duration::from_millis(600),
+    ..BLOATED
+};
+const SLOW: Shape = Shape {
+    bits_per_second: 1e6,
+    ..BLOATED
+};
 /// More chunks than any cell reads.
 const ENDLESS: usize = 1 << 30;
 const CALLS: u64 = 600;
@@ -59,9 +72,12 @@ const COUNTED: Duration = Duration::from_secs(2);
 type Metrics = Vec<(&'static str, f64)>;
 
 pub struct Path {
+    shape: Shape,
     relay: Relay,
     server: Server,
     bare_server: Server,
+    /// Ends after the servers.
+    _broker: Option<Broker>,
 }
 
 impl Path {
@@ -70,6 +86,8 @@ impl Path {
         let (shape, congestion_control) = match workload {
             Workload::N1 => (BLOATED, "cubic"),
             Workload::N2 => (FAST, "cubic"),
+            Workload::D7 => (CRAWLING, "cubic"),
+            Workload::D8 => (SLOW, "cubic"),
             _ => (BLOATED, "bbr"),
         };
         let host = hosts::SERVER.to_string();
@@ -77,20 +95,29 @@ impl Path {
             Server::spawn(&["serve", peer.name(), "--rt", flavor.name(), "--host", &host])
         };
         let near = hosts::enter_new(hosts::CLIENT, hosts::SERVER, congestion_control)?;
-        let (far, server, bare_server) = hosts::and_return(|| {
+        let (far, broker, server, bare_server) = hosts::and_return(|| {
             let far = hosts::enter_new(hosts::SERVER, hosts::CLIENT, congestion_control)?;
-            Ok((far, serve(peer)?, serve(PeerId::RawStream)?))
+            let start = |kind| Broker::start_at(kind, hosts::SERVER);
+            let broker = peer.broker().map(start).transpose()?;
+            let server = match &broker {
+                Some(broker) => Server::start(peer, flavor, Some(broker.addr))?,
+                None => serve(peer)?,
+            };
+            Ok((far, broker, server, serve(PeerId::RawStream)?))
         })?;
         Ok(Path {
+            shape,
             relay: Relay::start(near, far, shape),
             server,
             bare_server,
+            _broker: broker,
         })
     }
 
     pub async fn run(self, peer: PeerId, workload: Workload, scale: f64) -> Result<Sample> {
         let addr = self.server.addr;
         let mut metrics = match (peer, workload) {
+            _ if workload.drains_slowly() => drain::run(peer, addr, self.shape, scale).await?,
             (PeerId::NacpStream, Workload::N2) => {
                 self.cuts::<peers::nacp_stream::Duplex>(scale).await?
             }
@@ -159,38 +186,19 @@ async fn connected<P: StreamPeer>(addr: SocketAddr) -> Result<P> {
     Ok(client)
 }
 
-/// Calls start on a schedule. If each waited for the previous one, a long delay would be sampled least.
 async fn calls_beside<P: StreamPeer>(addr: SocketAddr, scale: f64) -> Result<Metrics> {
     let (mut client, small) = (connected::<P>(addr).await?, payload(Kind::Request, SMALL));
     let unloaded = Instant::now();
     client.call(&small).await?;
     let (unloaded, opened) = (unloaded.elapsed(), Instant::now());
     let download = Download::read(client.download(ENDLESS, DOWNLOAD_CHUNK).await?);
-    let (start, mut calls) = (Instant::now(), JoinSet::new());
     let count = scaled(CALLS, scale) as u32;
-    for n in 0..count {
-        sleep_until((start + BETWEEN_CALLS * n).into()).await;
-        let (sent, call) = (Instant::now(), client.call(&small));
-        calls.spawn(async move { call.await.map(|()| (n, sent.elapsed().as_micros() as u64)) });
-    }
+    let calls = Calls::start(count, BETWEEN_CALLS, || client.call(&small)).await;
     let rate = per_second(8 * download.bytes()?, opened.elapsed());
-    let calls = calls
-        .join_all()
-        .await
-        .into_iter()
-        .collect::<Result<Vec<_>>>()?;
+    let latencies = calls.finish().await?;
     // The last calls must have had the stream beside them too.
     download.bytes()?;
-    let round_trips = |first: u32, q| {
-        let mut latencies = Vec::from_iter(
-            calls
-                .iter()
-                .filter(|call| call.0 >= first)
-                .map(|call| call.1),
-        );
-        latencies.sort_unstable();
-        Duration::from_micros(quantile(&latencies, q)).div_duration_f64(ROUND_TRIP)
-    };
+    let round_trips = |first, q| latencies.quantile(first, q).div_duration_f64(ROUND_TRIP);
     Ok(vec![
         ("unloaded", unloaded.div_duration_f64(ROUND_TRIP)),
         ("p50", round_trips(0, 0.5)),

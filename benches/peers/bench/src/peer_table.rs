@@ -29,7 +29,7 @@ macro_rules! for_peer {
             Nats => with!(nats::Core),
             #[cfg(feature = "full")]
             NatsJetstream => with!(nats::JetStream),
-            Mqtt => with!(mqtt::Publisher),
+            Mqtt | MqttNarrow => with!(mqtt::Publisher),
             MqttRpc => with!(mqtt::Requester),
             Nacp | NacpRelay => with!(nacp::Calls<true>),
             NacpStream => with!(nacp_stream::Duplex),

@@ -6,7 +6,7 @@ use anyhow::Result;
 use rumqttc::{Event, Incoming, MqttOptions, Transport};
 use tokio::time::sleep;
 
-use super::{Site, System, restart::Presence};
+use super::{METERED_INTERVAL, Site, System, restart::Presence};
 use crate::{
     children::mosquitto_settings,
     peers::mqtt::{Connection, Requester, client_with, default_options, respond},
@@ -32,6 +32,9 @@ pub struct Mqtt;
 fn options(site: &Site) -> Result<MqttOptions> {
     let mut options = default_options(site.addr);
     options.set_transport(Transport::tls(fs::read(&site.keys.authority)?, None, None));
+    if site.is_metered {
+        options.set_keep_alive(METERED_INTERVAL);
+    }
     Ok(options)
 }
 

@@ -2,15 +2,23 @@
 
 use std::{net::SocketAddr, path::Path, process::Command, sync::Arc};
 
-use ::nacp::{NApp, Tls, link::LinkState};
+use ::nacp::{Builder, NApp, Tls, link::LinkState};
 use anyhow::Result;
 
-use super::{Site, System, keys::Keys, restart::Presence};
+use super::{METERED_INTERVAL, Site, System, keys::Keys, restart::Presence};
 use crate::peers::nacp::{Calls, SERVER, client_builder, typed_echo};
 
-pub async fn serve(addr: SocketAddr, folder: &Path) -> Result<()> {
+fn with_heartbeat(builder: Builder, is_metered: bool) -> Builder {
+    if is_metered {
+        builder.heartbeat_interval(Some(METERED_INTERVAL))
+    } else {
+        builder
+    }
+}
+
+pub async fn serve(addr: SocketAddr, folder: &Path, is_metered: bool) -> Result<()> {
     let keys = Keys::in_folder(folder);
-    let _running = NApp::builder(SERVER)
+    let _running = with_heartbeat(NApp::builder(SERVER), is_metered)
         .ability("typed", typed_echo)
         .tls(Tls::new().identity(keys.certificate, keys.key))
         .listen(format!("tls://{addr}"))
@@ -23,7 +31,8 @@ pub(super) struct Nacp;
 
 async fn client(site: &Site) -> Result<NApp> {
     let tls = Tls::new().authorities(&site.keys.authority);
-    Ok(client_builder().tls(tls).start().await?)
+    let builder = with_heartbeat(client_builder(), site.is_metered);
+    Ok(builder.tls(tls).start().await?)
 }
 
 fn target(site: &Site) -> String {
@@ -37,6 +46,7 @@ impl System for Nacp {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["fleet", "--rt", site.flavor.name(), &site.addr.to_string()]);
         command.arg(site.folder());
+        command.args(site.is_metered.then_some("--metered"));
         Ok(command)
     }
 

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Result, ensure};
 use tokio::time::sleep;
 
-use super::{Metrics, Site, System, restart::Presence};
+use super::{METERED_INTERVAL, Metrics, Site, System, restart::Presence};
 use crate::{
     peers::{Kind, Peer, payload, streaming::SMALL},
     sockets::{Socket, Traffic},
@@ -14,7 +14,7 @@ use crate::{
 
 /// Covers what follows a call or a new connection: a delayed ACK, nacp's check after 2.5 s, and nats-server's first ping.
 const PAUSE: Duration = Duration::from_secs(3);
-/// A multiple of every keep-alive period: 120 s for nats-server, and 60 s for the rest.
+/// A multiple of every default keep-alive period: 120 s for nats-server, and 60 s for the rest.
 const PERIOD: Duration = Duration::from_secs(120);
 /// IPv4, and TCP with timestamps.
 const HEADERS: f64 = 52.0;
@@ -58,7 +58,12 @@ pub async fn idle<S: System>(site: &Site, scale: f64) -> Result<Metrics> {
     };
     let ((), socket) = Socket::opened_by(joined).await?;
     let (since, before) = (presence.online_since(), socket.traffic()?);
-    let idle = PERIOD * scaled(2, scale) as u32;
+    let period = if site.is_metered {
+        METERED_INTERVAL
+    } else {
+        PERIOD
+    };
+    let idle = period * scaled(2, scale) as u32;
     sleep(idle).await;
     ensure!(
         since > 0 && presence.online_since() == since,

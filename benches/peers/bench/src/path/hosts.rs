@@ -26,6 +26,8 @@ pub fn enter_new(own: Ipv4Addr, other: Ipv4Addr, congestion_control: &str) -> Re
     fs::write("/proc/sys/net/ipv4/tcp_no_metrics_save", "1")?;
     let device = DeviceBuilder::new().name(DEVICE).build_sync();
     let device = device.context("creating a TUN device, which needs root and /dev/net/tun")?;
+    // A broker's local clients reach its address through this.
+    ip("link set lo up")?;
     // The device's own queue must never be the one that drops.
     ip(&format!("link set {DEVICE} mtu 1500 txqueuelen 10000 up"))?;
     ip(&format!("address add {own}/32 dev {DEVICE}"))?;

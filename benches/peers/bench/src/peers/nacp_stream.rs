@@ -130,7 +130,6 @@ impl StreamPeer for Duplex {
     }
 
     fn call(&self, payload: &Bytes) -> BoxFuture<'static, Result<()>> {
-        let request = self.client.request::<Bytes>(SERVER, "typed", payload);
-        Box::pin(async move { Ok(request.await.map(drop)?) })
+        super::nacp::typed_call(&self.client, payload)
     }
 }

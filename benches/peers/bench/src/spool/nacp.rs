@@ -13,7 +13,7 @@ use crate::{
     children::Server,
     peers::{
         fan_out,
-        nacp::{SERVER, client, listening},
+        nacp::{SERVER, client, listening, typed_echo},
     },
     runtime::Flavor,
     tally::TALLY,
@@ -23,14 +23,15 @@ pub const REPORT: &str = "report";
 /// Enough concurrent senders that syncs do not limit how fast a spool fills.
 pub const FILLING_SENDERS: u64 = 1_000;
 
-/// Counts the records in a handler that awaits.
+/// Counts the records in a handler that awaits, and echoes live calls.
 pub async fn serve() -> Result<SocketAddr> {
     let report = async |_: Bytes| {
         tokio::task::yield_now().await;
         TALLY.add(1);
         Ok::<_, HandlerError>(())
     };
-    listening(NApp::builder(SERVER).ability(REPORT, report)).await
+    let server = NApp::builder(SERVER).ability(REPORT, report);
+    listening(server.ability("typed", typed_echo)).await
 }
 
 /// An app and its spool.
@@ -53,10 +54,15 @@ impl Sender {
 
     /// Sends `count` records from `senders` tasks.
     pub async fn fill(&self, count: u64, senders: u64) -> Result<()> {
+        self.fill_with(&Bytes::from_static(&PAYLOAD), count, senders)
+            .await
+    }
+
+    pub async fn fill_with(&self, payload: &Bytes, count: u64, senders: u64) -> Result<()> {
         let sender = |records| {
             let (app, spool) = (self.app.clone(), self.spool.clone());
+            let payload = payload.clone();
             async move {
-                let payload = Bytes::from_static(&PAYLOAD);
                 for _ in 0..records {
                     spool
                         .send(app.request::<()>(SERVER, REPORT, &payload))
