@@ -26,7 +26,7 @@ use crate::status::Changes;
 const SAVE_DELAY: Duration = Duration::from_secs(1);
 
 /// New records enter the tally this long after the first. Most are delivered by then, and cost no write of it.
-const TALLY_DELAY: Duration = Duration::from_secs(60);
+const TALLY_DELAY: Duration = Duration::from_secs(5);
 
 /// With more destinations than this, an empty one keeps no file.
 const KEPT_OPEN: usize = 8;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::Verdict;
 
-const FIRST_WINDOW: u64 = 16 << 10;
+const FIRST_WINDOW: u64 = 8 << 10;
 /// Fewer bytes than this add no delay worth measuring.
 const MIN_WINDOW: u64 = 2 << 10;
 pub(super) const MAX_WINDOW: u64 = 8 << 20;
@@ -16,6 +16,9 @@ const MIN_GOAL: Duration = Duration::from_millis(200);
 
 /// While the limit is reached and nothing ends, the link is asked so often what it still holds.
 const INQUIRY_DELAY: Duration = Duration::from_secs(1);
+
+/// A transfer that takes this long keeps the link busy by itself. A second one would only double the wait of live calls.
+const LONG_TRANSFER: Duration = Duration::from_secs(3);
 
 /// The longest delay that a destination has lately added to its link. Others may share that link.
 #[derive(Debug, Default)]
@@ -58,6 +61,8 @@ pub(super) struct Pacer {
     arrived: u64,
     /// What `sent` was at the last inquiry.
     inquired: u64,
+    /// When an inquiry last found bytes on their way.
+    queued_at: Option<Instant>,
     /// When a call last started or ended, or the link was asked.
     changed: Option<Instant>,
 }
@@ -71,6 +76,7 @@ impl Pacer {
             ended: 0,
             arrived: 0,
             inquired: 0,
+            queued_at: None,
             changed: None,
         }
     }
@@ -115,21 +121,24 @@ impl Pacer {
         }
     }
 
-    /// Aims at twice the base time, which keeps the link busy and doubles the window in each round trip until it is.
+    /// Aims at half as much again as the base time. That keeps the link busy, and grows the window by half in each round trip until it is.
     fn fit(&mut self, now: Instant, call: &Departure, congestion: &mut Congestion) {
         let took = now.saturating_duration_since(call.started);
         let least = self.base.map_or(took / 2, |base| base.min(took));
         // Small records take several times their size on the wire, so even a few form a queue. But the least window must be able to grow.
         let is_unqueued = call.ahead == 0 || (call.ahead < MIN_WINDOW && self.window == MIN_WINDOW);
         let base = if is_unqueued {
-            // The route or the handler may have become slower. But to mistake another destination's queue for that would double it.
+            // The route or the handler may have become slower. But to mistake another destination's queue for that would add to it.
             least.max(took.saturating_sub(congestion.delay(now)))
         } else {
             congestion.report(now, took - least, took);
             least
         };
         self.base = Some(base);
-        let goal = (2 * base).max(MIN_GOAL).min(call.timeout / 2);
+        let mut goal = (base * 3 / 2).max(MIN_GOAL).min(call.timeout / 2);
+        if self.queued_at >= Some(call.started + LONG_TRANSFER) {
+            goal = goal.min(LONG_TRANSFER);
+        }
         let bytes = u128::from(call.ahead + u64::from(call.len));
         let fitting = u64::try_from(bytes * goal.as_micros() / took.as_micros().max(1));
         let fitting = fitting.unwrap_or(MAX_WINDOW).clamp(MIN_WINDOW, MAX_WINDOW);
@@ -157,6 +166,9 @@ impl Pacer {
     /// The link had so many unacknowledged bytes at the inquiry.
     pub(super) fn handle_queued(&mut self, bytes: u64) {
         self.arrived = self.arrived.max(self.inquired.saturating_sub(bytes));
+        if self.arrived < self.inquired {
+            self.queued_at = self.changed;
+        }
     }
 
     /// The new connection may be on a slower network.

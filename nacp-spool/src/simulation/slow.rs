@@ -100,6 +100,15 @@ fn a_large_record_whose_handler_hangs_delays_the_next_only_by_its_transfer() {
 }
 
 #[test]
+fn long_transfers_leave_one_at_a_time() {
+    let mut world = started(16_000, Duration::from_millis(600));
+    (0..5).for_each(|_| world.offer(0, Fate::Good, 320_000));
+    world.turn();
+    let (took, queue) = drain(&mut world);
+    assert_eq!((took.as_secs(), queue.as_secs()), (103, 20));
+}
+
+#[test]
 fn a_backlog_fills_the_link_and_adds_at_most_two_round_trips() {
     for (rate, millis, size, count) in [
         (16_000, 600, 2_000, 500),

@@ -266,7 +266,13 @@ impl World {
             match fate {
                 Fate::MethodRemoved => "traces",
                 Fate::MethodHangs => "upload",
-                _ => MAIN_METHOD,
+                Fate::Good
+                | Fate::FailsFor(_)
+                | Fate::Poison
+                | Fate::Hangs
+                | Fate::Permanent
+                | Fate::Crashes
+                | Fate::ResponseLost => MAIN_METHOD,
             },
             Payload::byte_string(argument),
         );
@@ -464,10 +470,10 @@ impl World {
                         .uplink
                         .as_ref()
                         .is_some_and(|it| it.busy_until > self.now);
-                    if !is_carrying && !self.servers.iter().any(is_silent) {
-                        self.engine.as_mut().unwrap().handle_queued(lane, 0);
-                        has_answered = true;
-                    }
+                    let is_queued = is_carrying || self.servers.iter().any(is_silent);
+                    let bytes = if is_queued { u64::MAX } else { 0 };
+                    self.engine.as_mut().unwrap().handle_queued(lane, bytes);
+                    has_answered = true;
                 }
                 Effect::Recall(lane) => {
                     let own = self

@@ -19,7 +19,10 @@ fn the_window_opens_after_the_first_response() {
     world.send(0, Fate::Good, 600);
     drain(&mut world, 1);
     let rounds = world.attempts.chunk_by(|a, b| a.0 == b.0);
-    assert_eq!(Vec::from_iter(rounds.map(<[_]>::len)), [4, 222, 256, 118]);
+    assert_eq!(
+        Vec::from_iter(rounds.map(<[_]>::len)),
+        [4, 111, 222, 256, 7]
+    );
     assert_eq!(world.delivered, numbers(0..600));
 }
 
