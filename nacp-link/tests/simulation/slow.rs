@@ -158,13 +158,12 @@ impl Path {
                 "every event arrives"
             );
         }
-        for site in 0..self.world.sites.len() {
+        for (site, name) in NAMES.iter().enumerate().take(self.world.sites.len()) {
             for of in NAMES {
                 let changes = self.world.changes(site, of);
                 assert!(
                     changes.len() <= 1,
-                    "a slow link stays online: {} to {of}, {changes:?}",
-                    NAMES[site]
+                    "a slow link stays online: {name} to {of}, {changes:?}"
                 );
             }
             for kind in [
