@@ -101,7 +101,10 @@ fn the_specification_gives_the_same_defaults() {
 fn transport_options_match() {
     assert_eq!(
         table("Sockets"),
-        fields(&Options::default(), &["limits", "budget"])
+        fields(
+            &Options::default(),
+            &["limits", "budget", "has_own_keepalive"]
+        )
     );
     assert_eq!(
         table("Reassembly"),

@@ -54,6 +54,8 @@ struct Frame {
     id: u128,
     offset: usize,
     len: usize,
+    /// Its length without a dead letter's error.
+    counted: usize,
     is_removed: bool,
 }
 
@@ -112,10 +114,11 @@ impl Image {
             let (is_dead, store) = (choice & 1, (choice >> 1) & 3);
             let mut body = id.to_be_bytes().to_vec();
             body.extend([8 * is_dead + (store & 1), 1, b'a' + store, 1, b'f']);
-            body.extend_from_slice(if is_dead == 1 { b"\x02no" } else { b"" });
+            let error: &[u8] = if is_dead == 1 { b"\x02no" } else { b"" };
+            body.extend_from_slice(error);
             body.extend([0x58, len]);
             body.resize(body.len() + usize::from(len), len);
-            self.segment(choice).append(id, &body);
+            self.segment(choice).append(id, &body, error.len());
         }
     }
 
@@ -151,7 +154,7 @@ impl Image {
                 } else {
                     &mut written.records
                 };
-                *load = (load.0 + 1, load.1 + frame.len as u64);
+                *load = (load.0 + 1, load.1 + frame.counted as u64);
             }
         }
         Some(written)
@@ -168,13 +171,14 @@ impl File {
         }
     }
 
-    fn append(&mut self, id: u128, body: &[u8]) {
+    fn append(&mut self, id: u128, body: &[u8], error_len: usize) {
         let (offset, len) = (self.bytes.len(), HEAD_BYTES + body.len());
         self.write_frame(len as u32, self.frames.len() as u16, body);
         self.frames.push(Frame {
             id,
             offset,
             len,
+            counted: len - error_len,
             is_removed: false,
         });
     }
@@ -197,7 +201,7 @@ impl File {
                 bits.resize(byte + 1, 0);
                 bits[byte] |= bit;
             } else {
-                live += frame.len;
+                live += frame.counted;
             }
         }
         let last = self.frames.last();
@@ -223,7 +227,7 @@ impl File {
 
     fn damage(&mut self, kind: usize, input: &mut Input<'_>) {
         match kind {
-            0 => self.append(0, input.bytes()),
+            0 => self.append(0, input.bytes(), 0),
             1 => self.write_slot(input.bytes()),
             2 => {
                 let len = u32::from_le_bytes([(); 4].map(|()| input.byte()));

@@ -69,12 +69,12 @@ fn records_and_dead_letters_are_shown_while_the_spool_is_open() {
     spooler.send(&spool, [control.clone(), control, any]);
     let expected = format!(
         r#"records       3 (163 B)
-dead letters  1 (77 B)
+dead letters  1 (56 B)
 evicted       0
 damaged       0
 
 DESTINATION            RECORDS    DEAD LETTERS
-control                2 (112 B)  1 (77 B)
+control                2 (112 B)  1 (56 B)
 any of eu with report  1 (51 B)   0 (0 B)
 
 ID           {id}
@@ -87,7 +87,7 @@ ARGUMENT     {{"celsius":0}}
     assert_eq!(shown(&path, &[]), expected);
     assert_eq!(
         shown(&path, &["-o", "csv"]),
-        "destination,records,bytes,dead_letters,dead_letter_bytes\ncontrol,2,112,1,77\nany of eu with report,1,51,0,0\n"
+        "destination,records,bytes,dead_letters,dead_letter_bytes\ncontrol,2,112,1,56\nany of eu with report,1,51,0,0\n"
     );
     let (control, any) = (
         json!({"app": "control"}),
@@ -97,9 +97,9 @@ ARGUMENT     {{"celsius":0}}
         run(&["spool", &path, "--json"]).json(),
         json!({
             "schema": "nacp-cli/spool/1", "ok": true, "exit": 0,
-            "records": 3, "bytes": 163, "dead_letters": 1, "dead_letter_bytes": 77, "evicted": 0, "damaged": 0,
+            "records": 3, "bytes": 163, "dead_letters": 1, "dead_letter_bytes": 56, "evicted": 0, "damaged": 0,
             "destinations": [
-                {"destination": control, "records": 2, "bytes": 112, "dead_letters": 1, "dead_letter_bytes": 77},
+                {"destination": control, "records": 2, "bytes": 112, "dead_letters": 1, "dead_letter_bytes": 56},
                 {"destination": any, "records": 1, "bytes": 51, "dead_letters": 0, "dead_letter_bytes": 0},
             ],
             "letters": [{
