@@ -43,6 +43,22 @@ impl UserTag {
     }
 }
 
+/// The tag that an app had sent when the responder's link to it began (specification, 20.3.10).
+#[derive(Serialize, Deserialize)]
+pub(crate) struct KnownAs {
+    #[serde(rename = "knownAs")]
+    tag: Text,
+}
+
+impl KnownAs {
+    /// Returns whether a response comes from a link that belongs to another user than `tag`'s.
+    pub(crate) fn contradicts(response: &Payload, tag: &UserTag) -> bool {
+        response
+            .decode()
+            .is_ok_and(|known: Self| known.tag != tag.user)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Logins {
     current: Login,
@@ -87,6 +103,12 @@ impl Logins {
                 let mut gaps = binding.gaps.iter().chain(&open);
                 login >= binding.since && !gaps.any(|gap| gap.contains(&login))
             })
+    }
+
+    /// Adds the last tag of an app to our response to its introduction.
+    pub(crate) fn add_known_as(&self, app: &AppId, response: &Payload) -> Option<Payload> {
+        let tag = self.apps.get(app)?.tag.user.clone();
+        extend(response, &KnownAs { tag })
     }
 
     /// Returns whether the node has reauthenticated since this login.

@@ -82,6 +82,15 @@ export class Logins {
   }
 
   /**
+   * Returns the key with which a response names the app's last tag, if there is one (specification, rule 20.3.10).
+   * @param {string} app
+   */
+  knownAs(app) {
+    const binding = this.#apps.get(app);
+    return binding && { knownAs: binding.tag };
+  }
+
+  /**
    * Records an app's tag. Returns whether it replaces another.
    * @param {string} app
    * @param {string} tag

@@ -140,6 +140,13 @@ impl Session {
         }
     }
 
+    /// Treats all relayed requests of this session as late.
+    pub(crate) fn ignore_requests(&mut self) {
+        if let Some(current) = &mut self.current {
+            current.ignore_requests();
+        }
+    }
+
     pub(crate) const fn begin_with_admission(&mut self) {
         self.began_with_admission = true;
     }

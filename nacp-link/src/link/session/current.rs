@@ -92,6 +92,10 @@ impl CurrentMessages {
         }
     }
 
+    pub(super) const fn ignore_requests(&mut self) {
+        self.since = f64::INFINITY;
+    }
+
     /// `is_about_route` marks a `no-route` and the response to an introduction, which need not come from this instance.
     pub(crate) fn is_late(&self, decoded: &Decoded, is_about_route: bool) -> bool {
         let EnvelopeRef { id, time, .. } = decoded.envelope();

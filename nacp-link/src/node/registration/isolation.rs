@@ -118,9 +118,12 @@ impl Node {
 
     /// Adds the tag of a link's user, if it has one.
     pub(crate) fn with_user_tag(&self, key: LinkKey, payload: Payload) -> Payload {
-        let user = self.links.get(key).and_then(Link::user);
-        let both = self.config.user_hash.zip(user);
-        let tagged = both.and_then(|(hash, user)| UserTag::new(hash(user)).add_to(&payload));
+        let tagged = self.user_tag(key).and_then(|tag| tag.add_to(&payload));
         tagged.unwrap_or(payload)
+    }
+
+    pub(crate) fn user_tag(&self, key: LinkKey) -> Option<UserTag> {
+        let user = self.links.get(key)?.user()?;
+        Some(UserTag::new(self.config.user_hash?(user)))
     }
 }

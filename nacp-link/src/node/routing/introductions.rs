@@ -4,7 +4,7 @@ use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
 
 use crate::link::{CurrentMessages, RelayLimits};
-use crate::login::UserTag;
+use crate::login::{KnownAs, UserTag};
 use crate::out::{NO_PLACE, is_aside};
 
 /// The ability by which apps behind a gateway introduce themselves.
@@ -186,7 +186,10 @@ impl Node {
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
             let payload = self.own_info(Some(link.session().id())).to_introduction();
-            let payload = self.with_user_tag(key, payload);
+            let mut payload = self.with_user_tag(key, payload);
+            if link.session().is_identified() {
+                payload = self.logins.add_known_as(app, &payload).unwrap_or(payload);
+            }
             let relayed = self.links.get(*gateway).map_or(0, Link::max_message_bytes);
             let max_bytes = relayed.min(native.max_message_bytes);
             // These will fail with the session, after which a late copy must not start.
@@ -312,6 +315,8 @@ impl Node {
             return;
         }
         let is_guest = self.is_guest(key);
+        let is_of_other_user =
+            (self.user_tag(key)).is_some_and(|tag| KnownAs::contradicts(response, &tag));
         if self.drop_if_displaced(&app, info.native) {
             if let Some(key) = self.reopen_link(&app, is_guest) {
                 self.send_introduction(key, Some(gateway));
@@ -319,6 +324,10 @@ impl Node {
         } else if let Some(link) = self.links.get_mut(key) {
             let resumed = link.identify(info, &mut self.out);
             link.session_mut().read_current(id, response);
+            if is_of_other_user {
+                // The app will replace this link when it sees our tag. Until then, only the previous user's late requests can arrive.
+                link.session_mut().ignore_requests();
+            }
             self.come_online_by(key, gateway, resumed);
         }
     }
