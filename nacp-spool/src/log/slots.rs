@@ -17,6 +17,8 @@ pub(super) const SLOTS_BYTES: u32 = 2 * SLOT_BYTES as u32;
 pub(super) struct Slots {
     /// That of the last value that is known to be written. Its lowest bit selects the slot.
     generation: u32,
+    /// Whether the load has met a bad sector, which may hide a newer value until the next save.
+    pub(super) is_uncertain: bool,
 }
 
 impl Slots {
@@ -28,12 +30,18 @@ impl Slots {
     ) -> Result<(Self, Vec<u8>), StorageError> {
         let mut pages = vec![0; SLOTS_BYTES as usize];
         // A slot on a bad sector counts as torn, which at worst repeats records.
-        sectors::read(disk, name, 0, &mut pages)?;
+        let is_uncertain = sectors::read(disk, name, 0, &mut pages)?.is_some();
         pages.resize(SLOTS_BYTES as usize, 0);
         let slots = pages.chunks(SLOT_BYTES);
         let newest = slots.filter_map(|slot| decode(slot, salt)).max();
         let (generation, value) = newest.unwrap_or_default();
-        Ok((Self { generation }, value.to_vec()))
+        Ok((
+            Self {
+                generation,
+                is_uncertain,
+            },
+            value.to_vec(),
+        ))
     }
 
     /// Writes and syncs a value of at most 4,086 bytes. After a failure, the next save uses the same slot.
@@ -54,7 +62,7 @@ impl Slots {
         let offset = u64::from(generation % 2) * SLOT_BYTES as u64;
         disk.write(name, offset, &slot).map_err(StorageError::of)?;
         disk.sync(name).map_err(StorageError::of_sync)?;
-        self.generation = generation;
+        (self.generation, self.is_uncertain) = (generation, false);
         Ok(())
     }
 }

@@ -233,7 +233,8 @@ impl Volume {
 
     /// Saves the losses and the tally if they have changed. A marker that somebody has deleted is created again.
     pub(crate) fn save_marker(&mut self) -> Result<(), StorageError> {
-        if Some((self.losses, self.tally)) == self.saved {
+        let is_uncertain = self.marker.as_ref().is_some_and(|it| it.is_uncertain);
+        if Some((self.losses, self.tally)) == self.saved && !is_uncertain {
             return Ok(());
         }
         self.saved = None;

@@ -65,6 +65,9 @@ pub(super) struct Oracle {
     last_storage_error: Option<Duration>,
     has_had_power_cut: bool,
     pub(super) has_lost_file: bool,
+    pub(super) may_miss_a_loss: bool,
+    /// Whether a failing disk has kept a tally that is too high.
+    has_had_stale_tally: bool,
     /// A disk that refuses writes, or a damaged slot, lifts the bound on repeats. One that fails reads can change the order.
     pub(super) has_had_disk_fault: bool,
     pub(super) has_had_read_fault: bool,
@@ -86,6 +89,8 @@ impl Oracle {
             last_storage_error: None,
             has_had_power_cut: false,
             has_lost_file: false,
+            may_miss_a_loss: false,
+            has_had_stale_tally: false,
             has_had_disk_fault: false,
             has_had_read_fault: false,
             damaged: BTreeSet::new(),
@@ -282,7 +287,8 @@ impl Oracle {
                 "an eviction"
             }
             Notice::Damaged(count) => {
-                let may_be = self.has_had_power_cut || !self.damaged.is_empty();
+                let may_be =
+                    self.has_had_power_cut || self.has_had_stale_tally || !self.damaged.is_empty();
                 assert!(
                     may_be,
                     "19.6.3 an intact record is reported as damaged: {count}"
@@ -412,6 +418,7 @@ impl Oracle {
             vanished == 0 || may_be,
             "19.6.6 the tally is too high: by {vanished}"
         );
+        self.has_had_stale_tally |= vanished > 0 && self.has_had_disk_fault;
         let mut found = [Vec::new(), Vec::new()];
         for (_, mut store) in stores {
             for (queue, found) in [&mut store.calls, &mut store.dead]
@@ -437,7 +444,7 @@ impl Oracle {
         let lost = self.damaged.iter().filter(|it| is_lost(&self.sent[**it]));
         let is_reported = self.loss_reports + self.evicted > 0;
         assert!(
-            is_reported || lost.count() == 0,
+            is_reported || self.may_miss_a_loss || lost.count() == 0,
             "19.6.2 damage is not reported: {:?}",
             self.damaged
         );

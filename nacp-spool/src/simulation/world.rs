@@ -219,9 +219,11 @@ impl World {
         self.turn();
     }
 
-    pub(super) fn stop(&mut self, how: Stop) {
+    /// Returns whether a close has succeeded.
+    pub(super) fn stop(&mut self, how: Stop) -> bool {
+        let mut is_closed = false;
         if let Some(engine) = self.engine.as_mut().filter(|_| how == Stop::Close) {
-            let is_closed = engine.close().is_ok();
+            is_closed = engine.close().is_ok();
             let status = engine.status();
             self.apply_effects();
             if is_closed && !self.oracle.has_had_disk_fault {
@@ -242,6 +244,7 @@ impl World {
             let odds = self.dice.pick(&[1, 2, 2, 8, usize::MAX]);
             self.medium.state().cut_power(|| self.dice.one_in(odds));
         }
+        is_closed
     }
 
     pub(super) fn restart(&mut self, how: Stop) {
@@ -354,7 +357,12 @@ impl World {
 
     /// Deletes a segment between a close and the next open, which must count exactly its records.
     pub(super) fn delete_segment(&mut self) {
-        self.stop(Stop::Close);
+        let stored = self
+            .engine
+            .as_ref()
+            .map(Engine::status)
+            .map_or(0, |it| it.records + it.dead_letters);
+        let is_closed = self.stop(Stop::Close);
         let mut names = self.medium.state().names();
         names.retain(|name| name.ends_with(".calls") || name.ends_with(".dead"));
         let before = self.oracle.read(&self.medium).concat();
@@ -364,16 +372,24 @@ impl World {
         }
         let after = self.oracle.read(&self.medium).concat();
         let gone = before.iter().filter(|number| !after.contains(number));
-        let is_exact = self.oracle.is_sound();
+        let is_exact = is_closed && self.oracle.is_sound();
         gone.for_each(|number| self.oracle.damage(*number));
         let mark = self.notices.len();
         self.start();
+        // The tally of a failed close may be too low, and an open that cannot read counts nothing (19.6.6).
+        self.oracle.may_miss_a_loss |= !is_closed || self.has_hidden_records;
         if is_exact && after.len() < before.len() {
             let first = self.notices.get(mark);
-            let is_counted = matches!(first, Some(Notice::Damaged(count)) if *count as usize == before.len() - after.len());
+            // The frames that a torn write has skipped are stored records too, until a read counts them as damaged.
+            let readable = (before.len() - after.len()) as u64;
+            let expected = readable..=readable + stored.saturating_sub(before.len() as u64);
+            let is_counted =
+                matches!(first, Some(Notice::Damaged(count)) if expected.contains(count));
             assert!(
                 is_counted,
-                "19.6.6 a deleted segment is not counted: {first:?}"
+                "19.6.6 a deleted segment is not counted: {first:?} of {} before and {} after",
+                before.len(),
+                after.len()
             );
             self.oracle.reached.insert("a vanished segment");
         }
