@@ -140,7 +140,7 @@ impl Session {
         }
     }
 
-    /// Treats all relayed requests of this session as late.
+    /// Treats all relayed requests and subscribes of this session as late.
     pub(crate) fn ignore_requests(&mut self) {
         if let Some(current) = &mut self.current {
             current.ignore_requests();

@@ -24,6 +24,8 @@ pub(crate) struct CurrentMessages {
     listed: Option<Listed>,
     /// `None` if the app does not tag its ids.
     tag: Option<Tag>,
+    /// Whether the app's link belongs to another user than ours does (20.3.10).
+    is_of_other_user: bool,
 }
 
 /// The app no longer sends a request whose `t` is lower.
@@ -44,6 +46,7 @@ impl CurrentMessages {
         since: f64::NEG_INFINITY,
         listed: None,
         tag: None,
+        is_of_other_user: false,
     };
 
     /// Adds the requests of an outbox to an introduction or its response, whose message may have `max_bytes`.
@@ -93,7 +96,7 @@ impl CurrentMessages {
     }
 
     pub(super) const fn ignore_requests(&mut self) {
-        self.since = f64::INFINITY;
+        self.is_of_other_user = true;
     }
 
     /// `is_about_route` marks a `no-route` and the response to an introduction, which need not come from this instance.
@@ -113,8 +116,13 @@ impl CurrentMessages {
                 .as_ref()
                 .is_some_and(|it| time < it.until && !it.open.contains(id))
         };
-        time.is_some_and(|time| time < self.since || is_unlisted(time))
-            && decoded.message_type() == Some(MessageType::Request)
+        let kind = decoded.message_type();
+        if kind == Some(MessageType::Subscribe) {
+            return self.is_of_other_user;
+        }
+        let is_old = time.is_some_and(|time| time < self.since || is_unlisted(time));
+        (is_old || self.is_of_other_user)
+            && kind == Some(MessageType::Request)
             && !out::is_aside(id)
     }
 
