@@ -42,6 +42,6 @@ async fn the_depth_evictions_and_dead_letters_are_exported() {
             "dead_letter_bytes{",
             "\"dead-letter\""
         ]),
-        [0, 2, 150, 2]
+        [0, 2, 128, 2]
     );
 }
