@@ -79,7 +79,7 @@ fn config() -> Config {
 #[test]
 #[ignore = "slow"]
 fn no_power_cut_loses_a_confirmed_record_or_repeats_too_many() {
-    assert_eq!(cut_everywhere(&config()), (70, 2850));
+    assert_eq!(cut_everywhere(&config()), (74, 2674));
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn with_an_interval_a_power_cut_loses_only_the_last_one() {
         sync_interval: Some(Duration::from_millis(10)),
         ..config()
     };
-    assert_eq!(cut_everywhere(&config), (66, 3330));
+    assert_eq!(cut_everywhere(&config), (70, 3090));
 }
 
 #[test]
@@ -101,5 +101,5 @@ fn in_strict_order_with_evictions_a_power_cut_repeats_at_most_one() {
         max_records: 6,
         ..config()
     };
-    assert_eq!(cut_everywhere(&config), (86, 2758));
+    assert_eq!(cut_everywhere(&config), (90, 2442));
 }
