@@ -11,7 +11,7 @@ import { RECEIPT, ack, ofType, range, requestsTo, scenario, virtualTime, watch }
 
 const NATIVE = native("1", { wire: 2 });
 const QUIET = { heartbeatInterval: 1e9 };
-const SIGN_OF_LIFE = "ffffffff-ffff-8ffc-8000-000000000003";
+const KEEPALIVE = "ffffffff-ffff-8ffc-8000-000000000003";
 
 /** Adds `run`, which calls `act` at the end of each second. It returns the second in which the link went offline, if it did. */
 function timed(world) {
@@ -127,11 +127,11 @@ for (const [route, connect] of Object.entries(ROUTES)) {
   }
 
   for (const [what, expected, { step = 1, info = NATIVE, ackTimeout = 10_000, isMixed = false }] of [
-    ["in close succession get a sign of life after each 2.5 s", [4, 7, 10, 13, 16, 19], {}],
-    ["get a sign of life after each quarter of a short ACK timeout", [3, 5, 7, 9, 11, 13, 15, 17, 19], { ackTimeout: 8000 }],
-    ["get no sign of life if they are an ACK timeout apart", [], { step: 10 }],
-    ["get no sign of life between messages that are acknowledged", [], { isMixed: true }],
-    ["get no sign of life if its wire level is 1", [], { info: native("1") }],
+    ["in close succession get a keepalive ACK after each 2.5 s", [4, 7, 10, 13, 16, 19], {}],
+    ["get a keepalive ACK after each quarter of a short ACK timeout", [3, 5, 7, 9, 11, 13, 15, 17, 19], { ackTimeout: 8000 }],
+    ["get no keepalive ACK if they are an ACK timeout apart", [], { step: 10 }],
+    ["get no keepalive ACK between messages that are acknowledged", [], { isMixed: true }],
+    ["get no keepalive ACK if its wire level is 1", [], { info: native("1") }],
   ]) {
     test(`4.8.4: the notifies of an app ${route} ${what}`, async (t) => {
       const { wire, run } = await connect(t, info, { ...QUIET, ackTimeout });
@@ -139,37 +139,37 @@ for (const [route, connect] of Object.entries(ROUTES)) {
       await run(20, (second) => {
         if (second % step === 0) talk(wire);
         if (isMixed && second % 2 === 0) wire.say("signal", { meta: { parentId: "job", kind: "normal" } });
-        if (acksOf(wire, SIGN_OF_LIFE).length > seconds.length) seconds.push(second);
+        if (acksOf(wire, KEEPALIVE).length > seconds.length) seconds.push(second);
       });
       assert.deepEqual([seconds, acksOf(wire, RECEIPT)], [expected, []]);
     });
   }
 
-  test(`4.8.4: a series of ACKs from an app ${route} gets signs of life, unless they are such signs or this app sends`, async (t) => {
+  test(`4.8.4: a series of ACKs from an app ${route} gets keepalive ACKs, unless they are keepalives themselves or this app sends`, async (t) => {
     const { wire, link, run } = await connect(t);
-    const signs = async (parentId, act) => {
-      const before = acksOf(wire, SIGN_OF_LIFE).length;
+    const keepalives = async (parentId, act) => {
+      const before = acksOf(wire, KEEPALIVE).length;
       await run(9, () => (act?.(), wire.say("ack", { meta: { parentId } })));
-      return acksOf(wire, SIGN_OF_LIFE).length - before;
+      return acksOf(wire, KEEPALIVE).length - before;
     };
     const send = () => store({ wire, link });
-    assert.deepEqual([await signs(SIGN_OF_LIFE), await signs("earlier"), await signs("earlier", send)], [0, 2, 0]);
+    assert.deepEqual([await keepalives(KEEPALIVE), await keepalives("earlier"), await keepalives("earlier", send)], [0, 2, 0]);
   });
 
-  test(`4.8.4: a sign of life to an app ${route} has the tag of its instance`, async (t) => {
+  test(`4.8.4: a keepalive ACK to an app ${route} has the tag of its instance`, async (t) => {
     const { wire, run } = await connect(t);
     await run(4, () => talk(wire));
     const signal = wire.say("signal", { meta: { parentId: "job", kind: "normal" } });
     await run(1);
-    assert.equal(acksOf(wire, SIGN_OF_LIFE)[0].id.slice(-8), acksOf(wire, signal)[0].id.slice(-8));
+    assert.equal(acksOf(wire, KEEPALIVE)[0].id.slice(-8), acksOf(wire, signal)[0].id.slice(-8));
   });
 
-  test(`4.8.4: the signs of life of an app ${route} excuse a missing ACK for only twelve timeouts`, async (t) => {
+  test(`4.8.4: the keepalive ACKs of an app ${route} excuse a missing ACK for only twelve timeouts`, async (t) => {
     const world = await connect(t);
     const { app, wire, link, run } = world;
     const warnings = [];
     app.onwarning = (warning) => warnings.push(warning);
-    const show = () => ack(wire, SIGN_OF_LIFE);
+    const show = () => ack(wire, KEEPALIVE);
     store(world);
     wire.heard.length = 0;
     assert.deepEqual([await run(119, show), link.waiting, warnings, ofType(wire, "ack")], [undefined, 1, [], []]);

@@ -31,7 +31,7 @@ mod serve;
 mod session;
 mod state;
 
-pub(crate) use liveness::{HEARTBEAT, LastHeartbeat, SIGN_OF_LIFE};
+pub(crate) use liveness::{Deferral, HEARTBEAT, KEEPALIVE, LastHeartbeat};
 pub(crate) use outbound::{Submission, Unread};
 pub(crate) use segments::SEGMENT;
 pub use segments::SegmentLimits;
@@ -48,7 +48,7 @@ use nacp_queue::Part;
 use crate::ids::LinkKey;
 use crate::legacy_wire::LegacySession;
 use crate::out::Out;
-use crate::peer::{Ack, Peer};
+use crate::peer::{Ack, LATELY, Peer};
 use crate::timers::{Alarm, Timer};
 use crate::wire_level::WireLevel;
 use crate::{Config, LinkInfo, LinkState, Login, PeerId, Source, UserId};
@@ -242,34 +242,54 @@ impl Link {
         self.liveness.probe(&self.cx, peer, out);
     }
 
-    /// Behind a gateway: returns whether a slow transfer explains the timeout that has expired.
-    pub(crate) fn is_delayed(&self, route: &Peer, now: Instant) -> bool {
-        let deadline = self.outbound.ack_deadline(&self.cx);
-        self.liveness.is_delayed(&self.cx, deadline, route, now)
-    }
-
-    /// Handles a message that earns no ACK. A series of them gets signs of life, so that the app sees its queue move.
+    /// Handles a message that earns no ACK. A series of them gets keepalive ACKs, so that the app sees its queue move.
     #[inline]
-    pub(crate) fn show_life(&mut self, route: &mut Peer, out: &mut Out) {
+    pub(crate) fn keep_alive(&mut self, route: &mut Peer, out: &mut Out) {
         let (config, submitted) = (&self.cx.config, self.outbound.submitted());
         if self
             .liveness
-            .is_sign_due(submitted, config.ack_timeout, out.now())
+            .is_keepalive_due(submitted, config.ack_timeout, out.now())
             && self.cx.session.supports(WireLevel::NOTICES)
             && !config.legacy.ignores_progress
         {
-            route.acknowledge(&self.cx.app, SIGN_OF_LIFE, Ack::AtOnce, out);
+            route.acknowledge(&self.cx.app, KEEPALIVE, Ack::AtOnce, out);
         }
     }
 
-    /// Returns until when the app's messages explain the timeout that has expired.
-    pub(crate) fn excused_until(&mut self, now: Instant) -> Option<Instant> {
+    /// Returns why the timeout that has expired does not count yet. `is_gateway` says whether the app is one of this node's gateways.
+    pub(crate) fn deferral(
+        &mut self,
+        route: &mut Peer,
+        is_gateway: bool,
+        out: &mut Out,
+    ) -> Option<Deferral> {
+        let (now, timeout) = (out.now(), self.cx.config.ack_timeout);
+        // A challenge must not wait for the traffic that a crash or a change of network has ended.
+        let is_urgent = self.cx.session.is_claimed() || self.liveness.is_urgent();
+        let is_transferring = if self.gateway().is_some() {
+            let deadline = self.outbound.ack_deadline(&self.cx);
+            self.liveness.is_delayed(&self.cx, deadline, route, now)
+        } else {
+            let window = if is_urgent { LATELY } else { timeout };
+            route.is_receiving(now) || route.has_moved(window, now)
+        };
+        // A gateway is challenged to learn whether its connection works, which any later message shows.
+        let do_messages_count = !self.liveness.is_challenging()
+            || (is_gateway && !is_urgent && self.liveness.has_heard_since_heartbeat());
         let oldest = self.outbound.transmitted().next();
-        self.liveness.excused_until(&self.cx, oldest, now)
+        let until = do_messages_count
+            .then(|| self.liveness.deferred_until(&self.cx, oldest, now))
+            .flatten();
+        let deferral = if is_transferring {
+            Deferral::Transfer
+        } else {
+            Deferral::Messages { until: until? }
+        };
+        (!self.has_lost_record(route, out)).then_some(deferral)
     }
 
     /// Returns whether a gateway has lost an overdue record, and otherwise sends the marker that will tell.
-    pub(crate) fn has_lost_record(&mut self, route: &mut Peer, out: &mut Out) -> bool {
+    fn has_lost_record(&mut self, route: &mut Peer, out: &mut Out) -> bool {
         let overdue = self
             .gateway()
             .and_then(|_| self.outbound.overdue(&self.cx, out.now()));

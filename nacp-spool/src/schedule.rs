@@ -361,8 +361,8 @@ impl Schedule {
     }
 
     fn judge_health(&mut self, place: Place, flight: &Flight, verdict: Verdict) {
-        // A method that is set aside says no more of the destination than a retry does.
-        let is_retry = flight.failures > 0 || self.methods.is_set_aside(&flight.method);
+        // A method that is quarantined says no more of the destination than a retry does.
+        let is_retry = flight.failures > 0 || self.methods.is_quarantined(&flight.method);
         self.health.finish(place, verdict, is_retry);
         match verdict {
             Verdict::Delivered | Verdict::Dead => {

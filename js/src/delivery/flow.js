@@ -131,7 +131,7 @@ class Flow {
   }
 
   /**
-   * Like `hiddenBefore`, but counts only what causes no sign of life as it drains.
+   * Like `hiddenBefore`, but counts only what causes no keepalive ACK as it drains.
    * @param {number} unreported An earlier value of `unreported`.
    */
   unreportedBefore(unreported) {

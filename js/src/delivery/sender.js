@@ -3,7 +3,7 @@
 
 import { FULL } from "../transport/channel.js";
 import { frames } from "../wire/frames.js";
-import { RECEIPT, SIGN_OF_LIFE, unqueuedId } from "../wire/ids.js";
+import { RECEIPT, KEEPALIVE, unqueuedId } from "../wire/ids.js";
 import { PROTOCOL } from "../base/limits.js";
 import { LULL } from "./lull.js";
 import { Outbox } from "./outbox.js";
@@ -204,13 +204,13 @@ export class Sender {
     if (this.#acks.push(id) === 1) queueMicrotask(() => this.#flushAcks());
   }
 
-  /** Notifies and ACKs earn no ACK, so a series of them gets signs of life. Those that are further apart than the ACK timeout form no queue. */
-  showLife() {
+  /** Notifies and ACKs earn no ACK, so a series of them gets keepalive ACKs. Those that are further apart than the ACK timeout form no queue. */
+  keepAlive() {
     const [now, { ackTimeout }] = [performance.now(), this.#napp.options];
     const waited = now - (this.#silentSince ??= now);
     if (waited < Math.min(LULL, ackTimeout / 4)) return;
     this.#silentSince = now;
-    if (waited < ackTimeout) this.#report(SIGN_OF_LIFE);
+    if (waited < ackTimeout) this.#report(KEEPALIVE);
   }
 
   /** Reports that a slow transfer from the peer advances. */

@@ -12,7 +12,7 @@ import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
 import { Holder } from "./holder.js";
-import { CLOSING, RECEIPT, SIGN_OF_LIFE } from "../wire/ids.js";
+import { CLOSING, RECEIPT, KEEPALIVE } from "../wire/ids.js";
 import { Job } from "../jobs/job.js";
 import { Lull } from "../delivery/lull.js";
 import { Multiplexer } from "../streams/multiplexer.js";
@@ -663,7 +663,7 @@ export class Link extends Queries {
     if (isOnRoute) this.#sender.outbox.handleMessage();
     if (type === "ack") return this.#acknowledged(message.meta ?? {});
     if (type === "notify") {
-      this.#sender.showLife();
+      this.#sender.keepAlive();
     } else {
       this.#sender.acknowledge(id);
       if (!this.#received.insert(id)) return;
@@ -720,7 +720,7 @@ export class Link extends Queries {
   #acknowledged({ parentId, more }) {
     if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
     if (parentId === RECEIPT) return this.#sender.outbox.handleReceipt();
-    if (parentId !== SIGN_OF_LIFE) this.#sender.showLife();
+    if (parentId !== KEEPALIVE) this.#sender.keepAlive();
     for (const id of [parentId, ...(more ?? [])]) this.#sender.outbox.take(id);
   }
 

@@ -10,7 +10,7 @@ export const RECEIPT = "ffffffff-ffff-8ffc-8000-000000000000";
 export const CLOSING = "ffffffff-ffff-8ffc-8000-000000000002";
 
 /** The parent id of an ACK that settles nothing. Unlike a receipt, it counts only as a message of its sender (specification, rule 4.8.4). */
-export const SIGN_OF_LIFE = "ffffffff-ffff-8ffc-8000-000000000003";
+export const KEEPALIVE = "ffffffff-ffff-8ffc-8000-000000000003";
 
 /**
  * Returns whether an id has the form that only native apps use.

@@ -2,11 +2,12 @@
 
 mod delay;
 mod heartbeat;
+mod keepalive;
 mod probes;
-mod signs;
 
+pub(crate) use delay::Deferral;
 pub(crate) use heartbeat::{HEARTBEAT, LastHeartbeat};
-pub(crate) use signs::SIGN_OF_LIFE;
+pub(crate) use keepalive::KEEPALIVE;
 
 use std::time::{Duration, Instant};
 
@@ -15,8 +16,8 @@ use nacp_proto::MessageId;
 use crate::out::Out;
 use delay::Delay;
 use heartbeat::Heartbeat;
+use keepalive::Silence;
 use probes::Probes;
-use signs::Silence;
 
 /// A timeout that says nothing about the app yet is judged again so much later.
 const POSTPONEMENT: Duration = Duration::from_secs(1);

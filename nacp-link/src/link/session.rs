@@ -141,9 +141,9 @@ impl Session {
     }
 
     /// Treats all relayed requests and subscribes of this session as late.
-    pub(crate) fn ignore_requests(&mut self) {
+    pub(crate) fn mark_previous_user(&mut self) {
         if let Some(current) = &mut self.current {
-            current.ignore_requests();
+            current.mark_previous_user();
         }
     }
 

@@ -1,7 +1,7 @@
 //! Signs of life of linked apps (specification, sections 4.3, 4.7 and 4.8).
 
 use super::*;
-use crate::peer::LATELY;
+use crate::link::Deferral;
 
 impl Node {
     /// Reports that more bytes of an incomplete message have arrived, which defers timeouts on both sides.
@@ -60,38 +60,20 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
-        let (now, timeout) = (self.out.now(), self.config.ack_timeout);
-        // A challenge must not wait for the traffic that a crash or a change of network has ended.
-        let is_urgent = link.session().is_claimed() || link.liveness().is_urgent();
-        let (mut is_delayed, mut excused_until) = (false, None);
-        if let Some(route) = link.peer().and_then(|peer| self.peers.get_mut(peer)) {
-            let window = if is_urgent { LATELY } else { timeout };
-            is_delayed = match link.gateway() {
-                Some(_) => link.is_delayed(route, now),
-                None => route.is_receiving(now) || route.has_moved(window, now),
-            };
-            // A gateway is challenged to learn whether its connection works, which any later message shows.
-            let is_probed = !is_urgent && self.gateways.contains(key);
-            if !link.liveness().is_challenging()
-                || (is_probed && link.liveness().has_heard_since_heartbeat())
-            {
-                excused_until = link.excused_until(now);
-            }
-            if (is_delayed || excused_until.is_some()) && link.has_lost_record(route, &mut self.out)
-            {
-                (is_delayed, excused_until) = (false, None);
-            }
-        }
+        let (is_gateway, timeout) = (self.gateways.contains(key), self.config.ack_timeout);
+        let route = link.peer().and_then(|peer| self.peers.get_mut(peer));
+        let deferral = route.and_then(|route| link.deferral(route, is_gateway, &mut self.out));
+        let is_transferring = deferral == Some(Deferral::Transfer);
         if cause == Cause::HeartbeatTimeout
-            && !is_delayed
+            && !is_transferring
             && link.liveness_mut().extend_check(timeout, &self.out)
         {
             return;
         }
-        if is_late || is_delayed {
+        if is_late || is_transferring {
             return link.liveness_mut().postpone(&self.out);
         }
-        if let Some(until) = excused_until {
+        if let Some(Deferral::Messages { until }) = deferral {
             return link.liveness_mut().postpone_up_to(until, &self.out);
         }
         if cause == Cause::AckTimeout {

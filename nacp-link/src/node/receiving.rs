@@ -4,7 +4,7 @@ use super::gateway::lane_of;
 use super::routing::is_no_route;
 use super::*;
 use crate::farewell::Farewell;
-use crate::link::{HEARTBEAT, SEGMENT, SIGN_OF_LIFE};
+use crate::link::{HEARTBEAT, KEEPALIVE, SEGMENT};
 use crate::peer::RECEIPT;
 use crate::report::{MessageReport, Reason};
 use bytes::Bytes;
@@ -242,8 +242,8 @@ impl Node {
                 self.handle_receipt(peer, key);
                 return false;
             }
-            if is_on_route && *parent_id != SIGN_OF_LIFE {
-                link.show_life(known, &mut self.out);
+            if is_on_route && *parent_id != KEEPALIVE {
+                link.keep_alive(known, &mut self.out);
             }
             let mut is_known = true;
             for id in std::iter::once(parent_id).chain(more) {
@@ -300,7 +300,7 @@ impl Node {
                 return false;
             }
         } else if is_on_route {
-            link.show_life(known, &mut self.out);
+            link.keep_alive(known, &mut self.out);
         }
         true
     }

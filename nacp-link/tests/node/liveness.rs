@@ -253,9 +253,9 @@ fn a_transport_that_keeps_accepting_large_messages_causes_no_check() {
     }
     for _ in 0..12 {
         world.advance(secs(2));
-        // The ACKs earn signs of life, which go first.
-        let signs = world.wires[hand.wire].ways[ACCEPTOR].outbox[0].len();
-        world.accept(hand.wire, ACCEPTOR, signs + 1);
+        // The ACKs earn keepalive ACKs, which go first.
+        let keepalives = world.wires[hand.wire].ways[ACCEPTOR].outbox[0].len();
+        world.accept(hand.wire, ACCEPTOR, keepalives + 1);
         world.run();
     }
     let requests = world.node(0).totals().sent_of(Some(MessageType::Request));

@@ -61,8 +61,11 @@ fn only_notifies_in_close_succession_get_signs_of_life() {
             hand.notify(&mut world, &id("subscription"), "news", "item");
         }
         let said = world.timed(hand.wire, ACCEPTOR).into_iter();
-        let signs = said.filter(|(_, line)| *line == "sign of life");
-        assert_eq!(Vec::from_iter(signs.map(|(at, _)| at / 1000)), expected);
+        let keepalives = said.filter(|(_, line)| *line == "keepalive");
+        assert_eq!(
+            Vec::from_iter(keepalives.map(|(at, _)| at / 1000)),
+            expected
+        );
     }
 }
 

@@ -39,7 +39,7 @@ enum State {
     /// Another method has succeeded since. That may have been the end of an outage.
     Doubted,
     /// It has failed again. Its records are passed, except for probes.
-    SetAside(Backoff),
+    Quarantined(Backoff),
 }
 
 impl Methods {
@@ -51,15 +51,16 @@ impl Methods {
         }
     }
 
-    pub(super) fn is_set_aside(&self, name: &str) -> bool {
+    pub(super) fn is_quarantined(&self, name: &str) -> bool {
         self.all
             .get(name)
-            .is_some_and(|it| matches!(it.state, State::SetAside(_)))
+            .is_some_and(|it| matches!(it.state, State::Quarantined(_)))
     }
 
     /// Returns whether a record gets its attempt, and if it is a probe of its method, counts that.
     pub(super) fn admit(&mut self, now: Instant, name: &str, random: &mut Random) -> bool {
-        let Some(State::SetAside(backoff)) = self.all.get_mut(name).map(|it| &mut it.state) else {
+        let Some(State::Quarantined(backoff)) = self.all.get_mut(name).map(|it| &mut it.state)
+        else {
             return true;
         };
         let is_due = backoff.is_due(now);
@@ -105,7 +106,7 @@ impl Methods {
             method.failures = method.failures.saturating_add(1);
             method.since = Some(method.since.map_or(since, |it| it.min(since)));
             if matches!(method.state, State::Doubted) {
-                method.state = State::SetAside(Backoff::default());
+                method.state = State::Quarantined(Backoff::default());
             }
         }
     }
@@ -122,7 +123,7 @@ impl Methods {
             self.scouted = Place::FIRST;
         }
         recovered
-            .filter(|it| matches!(it.state, State::SetAside(_)))?
+            .filter(|it| matches!(it.state, State::Quarantined(_)))?
             .since
     }
 }

@@ -14,6 +14,15 @@ use crate::peer::{Peer, is_within};
 /// An app that talks, but does not acknowledge the oldest message, goes offline after so many ACK timeouts.
 const MAX_TIMEOUTS: u32 = 12;
 
+/// Why a timeout that has expired does not count against the app yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Deferral {
+    /// A slow transfer is advancing on its route.
+    Transfer,
+    /// Its messages are arriving, so the ACK may wait in a queue.
+    Messages { until: Instant },
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Delay {
     /// The oldest unacknowledged message, and when it was first found overdue.
@@ -42,7 +51,7 @@ impl Liveness {
 
     /// Returns until when the app's messages explain the timeout that has expired: the ACK may wait in a queue, behind them or
     /// behind ours. `oldest` is the oldest record that has left.
-    pub(crate) fn excused_until(
+    pub(crate) fn deferred_until(
         &mut self,
         cx: &Context,
         oldest: Option<&MessageId>,
@@ -51,7 +60,8 @@ impl Liveness {
         let timeout = cx.config.ack_timeout;
         let keeps_original_rule =
             cx.config.is_strict() || cx.config.legacy.ignores_progress || cx.session.is_foreign();
-        if keeps_original_rule || !is_within(self.heard, timeout, now) {
+        let silent_at = self.heard?.checked_add(timeout)?;
+        if keeps_original_rule || silent_at <= now {
             return None;
         }
         let oldest = oldest.or_else(|| self.heartbeat.awaited())?;
@@ -59,7 +69,7 @@ impl Liveness {
         overdue.take_if(|(known, _)| known != oldest);
         let (_, since) = overdue.get_or_insert_with(|| (oldest.clone(), now));
         let last = since.checked_add(timeout.saturating_mul(MAX_TIMEOUTS - 1))?;
-        Some(self.heard?.checked_add(timeout)?.min(last)).filter(|until| now < *until)
+        Some(silent_at.min(last)).filter(|until| now < *until)
     }
 
     /// Behind a gateway: returns whether a slow transfer on either connection explains the timeout that has expired.

@@ -95,7 +95,7 @@ impl CurrentMessages {
         }
     }
 
-    pub(super) const fn ignore_requests(&mut self) {
+    pub(super) const fn mark_previous_user(&mut self) {
         self.is_of_other_user = true;
     }
 

@@ -326,7 +326,7 @@ impl Node {
             link.session_mut().read_current(id, response);
             if is_of_other_user {
                 // The app will replace this link when it sees our tag. Until then, only the previous user's late requests can arrive.
-                link.session_mut().ignore_requests();
+                link.session_mut().mark_previous_user();
             }
             self.come_online_by(key, gateway, resumed);
         }

@@ -32,7 +32,7 @@ fn a_removed_method_delays_no_record_of_another_and_gets_few_calls() {
 }
 
 #[test]
-fn a_method_that_hangs_delays_the_others_only_until_it_is_set_aside() {
+fn a_method_that_hangs_delays_the_others_only_until_it_is_quarantined() {
     let mut world = started(Config::default());
     produce(&mut world, Fate::MethodHangs, 400);
     for second in 401..=500 {
@@ -81,7 +81,7 @@ fn after_an_outage_of_both_the_rare_method_is_probed_too() {
 }
 
 #[test]
-fn a_method_that_recovers_does_not_wait_for_one_that_is_still_set_aside() {
+fn a_method_that_recovers_does_not_wait_for_one_that_is_still_quarantined() {
     let mut world = started(Config::default());
     world.send(0, Fate::MethodHangs, 10);
     world.run(200 * SECOND);

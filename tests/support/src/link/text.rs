@@ -44,7 +44,7 @@ pub(super) fn settlement(settlement: &Settlement) -> String {
 
 /// The parent id of a receipt (specification, section 4.8).
 const RECEIPT: MessageId = MessageId::sequenced(u64::MAX, 0);
-const SIGN_OF_LIFE: MessageId = MessageId::sequenced(u64::MAX, 3);
+const KEEPALIVE: MessageId = MessageId::sequenced(u64::MAX, 3);
 
 /// Short for a payload: how its text begins, or nothing.
 fn label(payload: &Payload, otherwise: &str) -> String {
@@ -126,8 +126,8 @@ fn describe_message(labels: &mut HashMap<MessageId, String>, message: &Message) 
         Body::Ack { parent_id, .. } if *parent_id == RECEIPT => {
             ("receipt".to_owned(), "receipt".to_owned())
         }
-        Body::Ack { parent_id, .. } if *parent_id == SIGN_OF_LIFE => {
-            ("sign of life".to_owned(), "sign of life".to_owned())
+        Body::Ack { parent_id, .. } if *parent_id == KEEPALIVE => {
+            ("keepalive".to_owned(), "keepalive".to_owned())
         }
         Body::Ack { parent_id, more } => {
             let mut line = format!("ack {}", of(labels, parent_id));

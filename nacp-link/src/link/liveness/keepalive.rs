@@ -1,4 +1,4 @@
-//! Signs of life, for an app that sends only what earns no ACK: notifies and ACKs (specification, 4.8.4).
+//! Keepalive ACKs, for an app that sends only what earns no ACK: notifies and ACKs (specification, 4.8.4).
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use crate::out;
 use crate::peer::TRANSFER_PAUSE;
 
 /// The parent id of an ACK that settles nothing. Unlike a receipt, it counts only as a message of its sender.
-pub(crate) const SIGN_OF_LIFE: MessageId = MessageId::sequenced(out::NO_PLACE, 3);
+pub(crate) const KEEPALIVE: MessageId = MessageId::sequenced(out::NO_PLACE, 3);
 
 /// A time in which the app's messages have arrived, and none of ours has left.
 #[derive(Debug, Clone, Copy)]
@@ -26,10 +26,10 @@ impl Liveness {
         self.silence = None;
     }
 
-    /// Handles any other message, and returns whether it is due a sign of life. Those that are further apart than `ack_timeout` form
+    /// Handles any other message, and returns whether it is due a keepalive ACK. Those that are further apart than `ack_timeout` form
     /// no queue, and cost none.
     #[inline]
-    pub(crate) fn is_sign_due(
+    pub(crate) fn is_keepalive_due(
         &mut self,
         submitted: u64,
         ack_timeout: Duration,
