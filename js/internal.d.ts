@@ -19,6 +19,7 @@ export interface App extends Pick<Options, "admit"> {
   relayedThrottle: Throttle;
   throttle: Throttle;
   cancelAttempts(link: Link, reason: string): void;
+  keeps(link: Link): boolean;
   redials(link: Link): boolean;
   encode(message: object): Uint8Array;
   link(app: string): Link;

@@ -280,11 +280,18 @@ export interface JoinOptions {
   timeout?: number;
   /** Omits the parts that a restarted worker sends again. This is correct only for a deterministic handler. */
   skipRepeats?: boolean;
+  /** Stops following the job, as `Job.detach` does. `response` then rejects with `signal.reason`. */
+  signal?: AbortSignal;
 }
 
 export interface Timeout {
   /** How long to wait for the response. By default a request waits until the link is dropped. */
   timeout?: number;
+  /**
+   * Ends the request at once, also while the link is offline. It then rejects with `signal.reason`, as does the loop over a stream. A
+   * request that has not been transmitted is withdrawn. Otherwise a job without a key is aborted, and one with a key is only detached.
+   */
+  signal?: AbortSignal;
 }
 
 export interface RequestOptions extends Timeout {
@@ -483,8 +490,9 @@ export class NApp<Api = unknown> {
   /** Adds or replaces the handler of a job with streams. It shares its names with `job`. */
   stream<N extends keyof StreamHandlers<Api>>(name: N, handler: StreamHandlers<Api>[N], options?: StreamHandlerOptions): void;
   /**
-   * Connects to `[APP@]ADDRESS[,ADDRESS…]`, and reconnects until `disconnect`. An address is `ws://…` or `wss://…`, and under Node also
-   * `HOST:PORT` or `tls://HOST:PORT`. Without `APP@` any app is accepted, but a TypeScript (NASDK) app responds only if it is named.
+   * Connects to `[APP@]ADDRESS[,ADDRESS…]`, and reconnects until `disconnect`. An address is `ws://…`, `wss://…`, or the same with
+   * `http` or `https`. In a page it may also be relative, as in `/nacp`, and under Node `HOST:PORT` or `tls://HOST:PORT`.
+   * Without `APP@` any app is accepted, but a TypeScript (NASDK) app responds only if it is named.
    * Rejects with a `RequestError` if the peer refuses or `connectTimeout` expires.
    */
   connect<Peer = unknown>(target: string, options?: ConnectOptions): Promise<LinkTo<Peer>>;
@@ -525,8 +533,7 @@ export class NApp<Api = unknown> {
 }
 
 /** This app's state for one peer. It outlives connections. */
-export class Link {
-  private constructor();
+export interface Link {
   readonly app: string;
   /**
    * An `offline` link queues messages for the grace period, and a `dropped` one has discarded them. A link from `connect` or `reach`
@@ -615,8 +622,9 @@ export class Link {
   /**
    * Subscribes to the events that match a pattern, in which `*` matches one segment: `clock:*`. On a link from `connect` or `reach`, the
    * subscription survives `dropped` and is renewed when the peer returns. On other links it ends there, as all do in Rust.
+   * The `signal` ends the subscribe or the subscription, whose loop then throws `signal.reason`.
    */
-  subscribe<P = any>(pattern: string): Promise<Subscription<P>>;
+  subscribe<P = any>(pattern: string, options?: { signal?: AbortSignal }): Promise<Subscription<P>>;
   /** Fetches the peer's current declaration. */
   introduce(options?: Timeout): Promise<Decl>;
   /** Resolves when the link is online. Rejects once this app has stopped reconnecting. */
@@ -825,8 +833,7 @@ export interface JobState {
 }
 
 /** A job at another app. `for await` reads its progress and partial results, and ends with the job, whatever the outcome. */
-export class Job<R = any, P = any> implements AsyncIterable<P> {
-  private constructor();
+export interface Job<R = any, P = any> extends AsyncIterable<P>, Detachable {
   /** The id of the request. */
   readonly id: string;
   readonly name: string;
@@ -879,7 +886,6 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
 
 /** Empty for a program whose `lib` has no `Symbol.dispose`. */
 type Detachable = SymbolConstructor extends { dispose: infer Key extends symbol } ? Record<Key, () => void> : {};
-export interface Job<R = any, P = any> extends Detachable {}
 
 /**
  * A job with streams. `for await` reads its output, and ends only if the handler has succeeded, which may be a round trip before `response`
@@ -923,8 +929,7 @@ export interface Watch<T = any> {
 }
 
 /** The events of another app. Leaving its loop ends it. */
-export class Subscription<P = any> implements AsyncIterable<{ name: string; payload: P }> {
-  private constructor();
+export interface Subscription<P = any> extends AsyncIterable<{ name: string; payload: P }> {
   readonly pattern: string;
   /** Events that were lost; `undefined` if the peer does not number them or has lost its session. */
   readonly missed?: number;
@@ -945,6 +950,13 @@ export class RequestError extends Error {
   readonly kind?: string;
   /** The payload of the peer's response. */
   readonly payload?: any;
+  /** The error that a Rust handler has returned, if it has an error type of its own. The same as `payload.value`. */
+  readonly value?: unknown;
+  /**
+   * Whether the request was transmitted and its outcome is unknown, so that sending it again could run it twice. It is `false` if the
+   * request never started, and also if its handler has responded with an error.
+   */
+  readonly mayHaveRun: boolean;
 }
 
 /** A failure of a stream at this app. If it fails a handler, the caller receives a `RequestError` of the same `kind`. */

@@ -38,6 +38,36 @@ test("an @ in a path or a query does not change the host", () => {
   assert.deepEqual(parseTarget("wss://page/7@a/?user=b@c"), { app: "page/7", addresses: ["wss://a/?user=b@c"] });
 });
 
+test("an HTTP URL stands for that of its WebSocket", () => {
+  assert.deepEqual(parseTarget("chat@HTTPS://a/nacp#top"), { app: "chat", addresses: ["wss://a/nacp"] });
+  assert.deepEqual(parseTarget("http://a:1,b:2"), { addresses: ["ws://a:1", "ws://b:2"] });
+  assert.deepEqual(parseTarget("https://a/?token=7&user=ann@mail.test"), { addresses: ["wss://a/?token=7&user=ann@mail.test"] });
+});
+
+test("a relative address is resolved against the page or the worker, and an @ in it does not change the host", (t) => {
+  t.after(() => delete globalThis.location);
+  globalThis.location = new URL("https://site:8/rooms/7?tab=1");
+  for (const [target, address, app] of [
+    ["/nacp", "wss://site:8/nacp"],
+    ["/", "wss://site:8/"],
+    ["./nacp/", "wss://site:8/rooms/nacp/"],
+    ["//other/nacp", "wss://other/nacp"],
+    ["/users/@ann/nacp", "wss://site:8/users/@ann/nacp"],
+    ["/nacp?user=ann@mail.test:1", "wss://site:8/nacp?user=ann@mail.test:1"],
+    ["chat@/users/@ann?next=a@/b", "wss://site:8/users/@ann?next=a@/b", "chat"],
+    ["/chat@host:1", "host:1", "/chat"],
+  ]) {
+    assert.deepEqual(parseTarget(target), { ...(app && { app }), addresses: [address] });
+  }
+  globalThis.location = new URL("blob:http://site/0000");
+  assert.deepEqual(parseTarget("/nacp"), { addresses: ["ws://site/nacp"] });
+});
+
+test("a relative address is refused without a page", async () => {
+  const message = "cannot dial `/nacp`: a relative address needs a page that was served over HTTP";
+  await assert.rejects(made(NApp).connect("chat@/nacp?token=7"), new TypeError(message));
+});
+
 test("a silent address is skipped, and after a disconnect the other addresses come first", async (t) => {
   const advance = virtualTime(t);
   const app = made(WireApp, "caller");
@@ -67,7 +97,6 @@ test("tcp://, upper-case schemes and a trailing slash are accepted", async () =>
 test("an unsupported transport is refused, and never dialled in plain text", async () => {
   const address = await made(NApp, "app").listen("127.0.0.1:0");
   await assert.rejects(made(NApp).connect(`ssl://app@${address}`), TypeError);
-  await assert.rejects(made(NApp).connect(`http://${address}`), /the HTTP transport is not supported/);
 });
 
 test("a plain GET to a WebSocket listener gets 426", async () => {

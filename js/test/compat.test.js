@@ -15,6 +15,9 @@ const RELEASES = ["0.2.1", "0.2.2", "0.2.4", "0.2.5"];
 /** Its exports, members and typed programs include those of the others. Its signatures differ. */
 const LATEST = RELEASES.at(-1);
 
+/** A restriction that a released program asserts, and that no longer holds: a job takes a `signal`. */
+const LIFTED = "// @ts-expect-error A job is ended with `abort`.\n";
+
 /** With forward slashes, as the compiler passes them to its host. */
 const path = (relative) => fileURLToPath(new URL(relative, import.meta.url)).replaceAll("\\", "/");
 const recorded = (release, name) => readFileSync(path(`../../tests/compat/js/${release}/${name}`), "utf8");
@@ -73,6 +76,16 @@ test(`the classes that ${LATEST} exports are exported`, () => {
   for (const name of recorded(LATEST, "exports.txt").trim().split("\n")) assert.equal(typeof nacp[name], "function", name);
 });
 
+test("each entry declares exactly the values that it exports", async () => {
+  for (const entry of ["nacp", "client"]) {
+    const declared = parse(readFileSync(path(`../${entry}.d.ts`), "utf8")).flatMap((statement) => {
+      if (ts.isExportDeclaration(statement)) return statement.isTypeOnly ? [] : statement.exportClause.elements.map(({ name }) => name.text);
+      return ts.isClassDeclaration(statement) || ts.isFunctionDeclaration(statement) ? [statement.name.text] : [];
+    });
+    assert.deepEqual(declared.sort(), Object.keys(await import(`../${entry}.js`)), entry);
+  }
+});
+
 test(`objects have the methods and required properties that ${LATEST} declares`, async () => {
   const declarations = parse(recorded(LATEST, "nacp.d.ts"));
   const objects = await instances();
@@ -88,7 +101,7 @@ test(`objects have the methods and required properties that ${LATEST} declares`,
 
 test("the declarations accept every released signature and typed program, the current programs and the README's", () => {
   const signatures = RELEASES.map((release) => [`released-${release}.ts`, programUsing(parse(recorded(release, "nacp.d.ts")))]);
-  const programs = ["types.ts", "typed-api.ts"].map((name) => [`released-${name}`, recorded(LATEST, name)]);
+  const programs = ["types.ts", "typed-api.ts"].map((name) => [`released-${name}`, recorded(LATEST, name).replace(LIFTED, "")]);
   const readme = ["readme.ts", /```ts\n(.*?)```/s.exec(readFileSync(path("../README.md"), "utf8"))[1]];
   assert.deepEqual(compile(Object.fromEntries([...signatures, ...programs, readme])), []);
 });

@@ -284,7 +284,7 @@ test("4.1.8: the report of a refusal omits the query of the address, which may b
 test("the error for an unusable target omits its query", async (t) => {
   const app = new NApp("app");
   t.after(() => crash(app));
-  for (const address of ["https://localhost/", "ftp://localhost/", "localhost/", "tls://localhost/", "ws://[/", "ws://localhost,,localhost/"]) {
+  for (const address of ["/nacp", "ftp://localhost/", "localhost/", "tls://localhost/", "ws://[/", "ws://localhost,,localhost/"]) {
     await assert.rejects(app.connect(`a@${address}?token=secret`), ({ message }) => !message.includes("secret"));
   }
 });
@@ -319,7 +319,7 @@ test("4.1.8: a target without a name warns once and rests after a refusal, until
 
 test("an unusable target rejects at once", async (t) => {
   const { app } = await client(t, { auth: () => "token" });
-  await assert.rejects(app.connect("a@http://localhost", { forever: true }), TypeError);
+  await assert.rejects(app.connect("a@ftp://localhost", { forever: true }), TypeError);
   await assert.rejects(app.connect("a@ws://host.invalid", { forever: true }), { reason: "exposed" });
 });
 

@@ -9,7 +9,7 @@ const PACKAGE = new URL("../", import.meta.url);
 /** Matches static imports, re-exports, `import()`, and both forms of type import in JSDoc. */
 const IMPORT = /\b(?:from|import)\s*\(?\s*["'](\.\.?\/[^"']+)["']/g;
 /** The folders of `src`, from the bottom up. */
-const LAYERS = ["base", "wire", "transport", "delivery", "streams", "jobs", "link", "routing", "worker"];
+const LAYERS = ["base", "wire", "transport", "delivery", "streams", "jobs", "link", "routing", "worker", "app", "client"];
 
 /** Maps each module to those that it imports. A type import resolves to a declaration file if there is one, as in TypeScript. */
 function readGraph() {
@@ -43,8 +43,19 @@ function findCycles(graph) {
 test("no module imports itself through others, at run time or for a type", () => {
   const graph = readGraph();
   // A pattern that matched nothing would find no cycle either.
-  assert.ok(graph.get("nacp.js").includes("src/link/link.js") && graph.get("src/transport/sockets.js").includes("src/transport/node.js"));
+  assert.ok(graph.get("nacp.js").includes("src/app/core.js") && graph.get("src/transport/sockets.js").includes("src/transport/node.js"));
   assert.deepEqual(findCycles(graph), []);
+});
+
+test("the client loads no module that only servers, gateways and hubs need", () => {
+  const loaded = new Set(["client.js"]);
+  for (const file of loaded) {
+    const imports = readFileSync(new URL(file, PACKAGE), "utf8").matchAll(/^(?:import|export) .* from "(\..*)";$/gm);
+    for (const [, relative] of imports) loaded.add(posix.join(posix.dirname(file), relative));
+  }
+  assert.ok(loaded.has("src/link/link.js"));
+  const unwanted = /\/worker\/|\/(accepting|admission|batches|introduction|node|queries|relay|router|run|streamrun)\.js$/;
+  assert.deepEqual([...loaded].filter((file) => unwanted.test(file)), []);
 });
 
 test("no folder imports from one above it, at run time or for a type", () => {

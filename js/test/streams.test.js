@@ -525,7 +525,8 @@ test("17.5.5: a caller reports `deadline-exceeded` as its own timeout", async ()
   for (const each of [request, await wire.hears(({ meta }) => meta.target === "call")]) {
     wire.answer(each, { error: "late", kind: "deadline-exceeded" }, { isOk: false, whyNotOk: "processor-failed" });
   }
-  assert.deepEqual(await Promise.all(outcomes), [new RequestError("timeout"), new RequestError("timeout")]);
+  const timeout = new RequestError("timeout", undefined, { mayHaveRun: true });
+  assert.deepEqual(await Promise.all(outcomes), [timeout, timeout]);
 });
 
 test("17.5: leaving a quiet download sends `stop`, and `abort` sends its signal, without waiting for an item", async () => {

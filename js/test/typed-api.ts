@@ -26,7 +26,6 @@ const lab = await new NApp().reach<Lab>("worker");
 (await lab.request("add", [1, 2])) satisfies number;
 (await lab.request("ping")) satisfies "pong";
 (await lab.request("add", [1, 2], { signal: AbortSignal.timeout(1) })) satisfies number;
-// @ts-expect-error A job is ended with `abort`.
 lab.run("train", { epochs: 1 }, { signal: AbortSignal.timeout(1) });
 for await (const { done } of lab.run("train", { epochs: 1 }, { key: "k" })) done satisfies number;
 // @ts-expect-error The result is a string.

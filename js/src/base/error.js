@@ -6,6 +6,7 @@ const MEANING = {
   "expect-mismatch": "a different app listens at this address; for an app behind a gateway, connect to the gateway and call `reach`",
   "key-in-use": "a job with this key already exists with a different argument",
   "limit-reached": "a resource limit was reached",
+  "no-origin": "a relative address needs a page: on a server, connect to an absolute URL",
   "no-processor": "the app has no handlers for this kind of request",
   "no-route": "the app is not connected",
   "not-exposed": "the pattern matches only internal events, which are not forwarded",
@@ -77,15 +78,29 @@ export function failure(payload) {
   return { isOk: false, whyNotOk: "processor-failed", payload };
 }
 
+/** The reasons whose messages need no note that the request may have run. */
+const IMPLIES_DOUBT = new Set(["timeout", "user-changed"]);
+
 /** A request that has no good answer. */
 export class RequestError extends Error {
-  constructor(reason, payload) {
-    super(typeof payload?.error === "string" ? payload.error : (MEANING[reason] ?? `the request failed with the reason \`${reason}\``));
+  /**
+   * @param {string} reason
+   * @param {any} [payload]
+   * @param {{ mayHaveRun?: boolean, target?: string }} [details]
+   */
+  constructor(reason, payload, { mayHaveRun = false, target } = {}) {
+    const text = typeof payload?.error === "string" ? payload.error : (MEANING[reason] ?? `the request failed with the reason \`${reason}\``);
+    super(mayHaveRun && !IMPLIES_DOUBT.has(reason) ? `${text}; the request may have run` : text);
     this.name = "RequestError";
     /** A word of the specification. */
     this.reason = reason;
     /** What the other side says about it. */
     this.payload = payload;
+    /** Whether the request was transmitted, and its outcome is unknown. */
+    this.mayHaveRun = mayHaveRun;
+    // `target` names the ability or job whose response this is, and `value` is its handler's own error.
+    if (target !== undefined) this.target = target;
+    if (reason === "processor-failed" && payload?.value !== undefined) this.value = payload.value;
   }
 
   /** Of a handler that has failed, how, if that is known: `aborted`, `not-found` or `panicked`. */
@@ -104,9 +119,10 @@ export class StreamError extends Error {
 }
 
 /** Returns the error for a failed response. It must not matter whether the worker or the caller notices a timeout first. */
-export function responseError(reason, payload) {
+export function responseError(reason, payload, target) {
   const isTimeout = reason === "processor-failed" && payload?.kind === DEADLINE_EXCEEDED.kind;
-  return isTimeout ? new RequestError("timeout") : new RequestError(reason, payload);
+  if (isTimeout) return new RequestError("timeout", undefined, { mayHaveRun: true });
+  return new RequestError(reason, payload, { mayHaveRun: payload?.kind === "answer-lost", target });
 }
 
 /**

@@ -42,3 +42,11 @@ export function checkExtendedFields(what, given, released, added) {
     console.warn(`nacp: the unknown ${what} \`${name}\` is ignored: expected one of ${known.join(", ")}`);
   }
 }
+
+/**
+ * Throws a `TypeError` unless the option `signal` is absent or an `AbortSignal`, which may be of another realm.
+ * @param {any} signal
+ */
+export function checkSignal(signal) {
+  if (signal && typeof signal.addEventListener !== "function") throw new TypeError("`signal` must be an AbortSignal, such as `controller.signal`");
+}

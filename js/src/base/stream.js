@@ -2,6 +2,7 @@
 
 import { Queue } from "./collections.js";
 import { cooperate } from "./turn.js";
+import { keepUnproxied } from "./unproxied.js";
 
 /** Droppable items that may wait for their reader, and their estimated bytes. Beyond either, the oldest are dropped. */
 const [MAX_ITEMS, MAX_BYTES] = [1024, 256 << 20];
@@ -115,7 +116,10 @@ export class Stream {
 
 /** The events of another app that a pattern matches: `for await (const { name, payload } of subscription)`. */
 export class Subscription extends Stream {
+  /** `{ error }`, because the reason of an `AbortSignal` may be any value. */
   #failure;
+  /** @type {(() => void) | undefined} */
+  onend;
 
   constructor(link, pattern) {
     super();
@@ -126,16 +130,24 @@ export class Subscription extends Stream {
 
   /** Like `end`, but the reader gets this error after the last event. */
   fail(error) {
-    if (!this.hasEnded) this.#failure = error;
+    if (!this.hasEnded) this.#failure = { error };
     this.end();
+  }
+
+  end() {
+    super.end();
+    this.onend?.();
   }
 
   async next() {
     const result = await super.next();
-    if (result.done && this.#failure) throw this.#failure;
+    if (result.done && this.#failure) throw this.#failure.error;
     return result;
   }
 }
+
+keepUnproxied(Stream, "Stream");
+keepUnproxied(Subscription, "Subscription");
 
 /** Whether a name is one of a pattern's, in which `*` stands for one part. */
 export function matches(pattern, name) {

@@ -7,6 +7,7 @@ import { RequestError } from "../base/error.js";
 import { checkFields } from "../base/fields.js";
 import { PROTOCOL } from "../base/limits.js";
 import { SCHEDULING, checkPriority, checkText, explainRefusal, parseScheduling, unsupported } from "./scheduling.js";
+import { keepUnproxied } from "../base/unproxied.js";
 
 /** @import { AddCounts, AddOptions, BatchJob, CallOptions, FilterNotes, JobFilter, JobQuery, JobResult, Link } from "../../nacp.js" */
 /** @import { SelectCounts, SelectOptions } from "../../nacp.js" */
@@ -158,6 +159,8 @@ export class Results {
     return job;
   }
 }
+
+keepUnproxied(Results, "Results");
 
 /**
  * @param {Hub} hub

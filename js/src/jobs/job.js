@@ -1,5 +1,6 @@
 // A job that another app does.
 
+import { onAbort } from "./abandon.js";
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";
 import { ABORTED, EXPIRED, RequestError, isUnavailable } from "../base/error.js";
@@ -10,6 +11,7 @@ import { Stream } from "../base/stream.js";
 import { Submission, derivedKey } from "./submission.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
 import { rejectCooperatively } from "../base/turn.js";
+import { keepUnproxied } from "../base/unproxied.js";
 
 /** Milliseconds before a resubmission is repeated at a worker that is draining or overloaded. */
 const UNAVAILABLE_DELAY = 1000;
@@ -62,6 +64,9 @@ export class Job extends Stream {
   #isDetached = false;
   /** Whether the worker was told to end the latest request, which then carries no signals. */
   #isAbandoned = false;
+  /** Whether the caller's `AbortSignal` has ended the request. */
+  #isCancelled = false;
+  #unwatchSignal;
   #isFinished = false;
   /** Ends the wait for a lost worker. */
   #stopReconnecting;
@@ -94,7 +99,9 @@ export class Job extends Stream {
     this.#login = options.login ?? link.currentLogin;
     if (link.isHolding && !options.isNeverHeld) this.#holding = new AbortController();
     this.#isJoin = name === "NApp.join";
-    this.name = this.#isJoin ? argument : name;
+    this.name = options.name ?? (this.#isJoin ? argument : name);
+    const { signal } = options;
+    if (signal?.aborted) options.refusal = new RequestError("detached");
     this.#outcome = this.#follow(name, argument).then(
       (result) => (this.#finish(), result),
       (error) => (this.#finish(error), this.#warnIfUnnoticed(error), rejectCooperatively(error)),
@@ -105,6 +112,8 @@ export class Job extends Stream {
     });
     // Whoever does not ask for the answer need not hear that there is none.
     this.#response.catch(() => {});
+    if (signal?.aborted) this.#cancel(signal.reason);
+    else if (signal) this.#unwatchSignal = onAbort(signal, () => this.#cancel(signal.reason));
   }
 
   /** The given key, or else the one under which a hub stores the job. */
@@ -127,8 +136,9 @@ export class Job extends Stream {
 
   async #follow(name, given) {
     const { key, timeout = Infinity } = this.#options;
+    const value = this.#convert(given);
     // A resubmission must have the same argument, even if the caller has changed the object since.
-    const argument = key || this.#holding ? new Encoded(given) : given;
+    const argument = key || this.#holding ? new Encoded(value) : value;
     const until = performance.now() + timeout;
     for (let isResubmission = false; ; isResubmission = true) {
       try {
@@ -146,6 +156,10 @@ export class Job extends Stream {
         if (performance.now() >= until || !this.#isWanted) throw error;
       }
     }
+  }
+
+  #convert(value) {
+    return this.#options.convert ? this.#options.convert(value) : value;
   }
 
   /** Repeats the first request until one may have started. */
@@ -218,6 +232,9 @@ export class Job extends Stream {
 
   #finish(error) {
     this.#isFinished = true;
+    this.#unwatchSignal?.();
+    // The last request of a keyed job may have failed unsent, after an earlier one was lost.
+    if (error instanceof RequestError && this.lost && this.#submission.id !== undefined) error.mayHaveRun = true;
     if (this.#isHeld) this.lost ??= error.reason;
     this.#isAnswered = !error || error.reason === "processor-failed";
     this.#signals.close(error ?? new RequestError("session-lost", { error: "the job finished before the signal could be delivered" }));
@@ -229,7 +246,7 @@ export class Job extends Stream {
   /** A job that was submitted and forgotten must not vanish silently. */
   #warnIfUnnoticed(error) {
     const hasRun = error.reason === "processor-failed" && error.kind !== "not-found" && !error.payload?.isUnavailable;
-    const isNoticed = this.#isAwaited && !this.#isDetached;
+    const isNoticed = this.#isCancelled || (this.#isAwaited && !this.#isDetached);
     if (isNoticed || hasRun || this.#hasArrived || this.#submission.isAborted || this.#isJoin) return;
     this.#link.reportUnaccepted(this.name, this.#options.key, error);
   }
@@ -245,7 +262,7 @@ export class Job extends Stream {
 
   /** Whether the application reads the job, or has given it something to deliver. */
   get #isWanted() {
-    return !this.#isDetached || this.#submission.isAborted || !this.#signals.isEmpty;
+    return !this.#isCancelled && (!this.#isDetached || this.#submission.isAborted || !this.#signals.isEmpty);
   }
 
   /** Ends the request of a detached handle as soon as its job can do without it (specification, section 8.4). */
@@ -257,6 +274,21 @@ export class Job extends Stream {
     this.#isAbandoned = true;
     this.#holding?.abort(new RequestError("detached"));
     this.#link.dropCall(this.id, new RequestError("detached"));
+  }
+
+  /** Ends the request without waiting for the worker. A keyed job that may have arrived continues there, since others may have joined it. */
+  #cancel(reason) {
+    const wasSent = this.#link.wasSent(this.id);
+    this.#rejectResponse(reason);
+    if (this.#options.key && (wasSent || this.#submission.id !== undefined)) return this.detach();
+    this.#isCancelled = this.#isDetached = true;
+    this.#unwatchSignal?.();
+    this.discard();
+    if (wasSent) this.#link.signal(this.id, "abort");
+    const error = new RequestError("detached");
+    this.#holding?.abort(error);
+    this.#link.withdrawCall(this.id, error);
+    this.#stopReconnecting?.();
   }
 
   /** Resolves once the job no longer depends on this caller. Without a key, or at a worker that ignores keys, that is its success. */
@@ -276,6 +308,7 @@ export class Job extends Stream {
   detach() {
     if (this.hasEnded) return;
     this.#isDetached = true;
+    this.#unwatchSignal?.();
     this.discard();
     this.#rejectResponse(new RequestError("detached"));
     this.#abandonIfUnwanted();
@@ -324,7 +357,8 @@ export class Job extends Stream {
     return this.#sendSignal(kind, value).catch(rejectCooperatively);
   }
 
-  async #sendSignal(kind, value) {
+  async #sendSignal(kind, given) {
+    const value = given === undefined ? given : this.#convert(given);
     if (!this.#link.allows(this.#login)) throw new RequestError("user-changed");
     // The value is copied, because the signal may be encoded much later.
     const copy = () => (value === undefined ? undefined : new Encoded(value));
@@ -438,6 +472,7 @@ export class Job extends Stream {
   }
 }
 
+keepUnproxied(Job, "Job");
 if (Symbol.dispose) Job.prototype[Symbol.dispose] = Job.prototype.detach;
 
 /**

@@ -80,6 +80,8 @@ export class Reopening {
   #isTransient(error) {
     if (!(error instanceof RequestError)) return false;
     if (TRANSIENT.has(error.reason) || error.payload?.isUnavailable === true || error.kind === "answer-lost") return true;
+    // The register was refused, not the request, and a login may follow.
+    if (error.reason === "unauthorized" && error.payload === undefined) return true;
     if (this.#keepsTrying) return error.kind !== "permanent" && !UNDELIVERABLE.has(error.reason);
     // A name that has worked before is no typo: the server was rolled back, perhaps to a version without any jobs.
     return this.#hasHadValue && (error.kind === "not-found" || error.reason === "no-processor");

@@ -9,6 +9,7 @@ import { isUnknownRequest } from "./scheduling.js";
 import { END, OPEN, RESET } from "../wire/segment.js";
 import { Source } from "../streams/source.js";
 import { Turn } from "../base/turn.js";
+import { keepUnproxied } from "../base/unproxied.js";
 
 /**
  * @typedef {object} Link
@@ -17,6 +18,13 @@ import { Turn } from "../base/turn.js";
  * @property {(bytes: Uint8Array) => unknown} decode
  * @property {(id: string, error: unknown) => void} dropCall
  * @property {(name: string, key: undefined, error: unknown) => void} reportUnaccepted
+ */
+
+/**
+ * @typedef {object} InternalOptions
+ * @property {(value: unknown) => unknown} [convert] Applied to each value that is sent.
+ * @property {boolean} [isNeverHeld] A watch repeats its requests itself.
+ * @property {number} [login]
  */
 
 export class StreamJob {
@@ -29,6 +37,8 @@ export class StreamJob {
   /** @type {((state: unknown) => void) | undefined} */
   onstate;
   #response;
+  #convert;
+  #signal;
   #source;
   #output;
   #pair;
@@ -39,20 +49,22 @@ export class StreamJob {
    * @param {Link} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {import("../../nacp.js").StreamOptions & { isNeverHeld?: boolean, login?: number }} options A watch repeats its requests itself.
+   * @param {import("../../nacp.js").StreamOptions & InternalOptions} options
    */
-  constructor(link, name, argument, { input, timeout, headers, isNeverHeld, login }) {
+  constructor(link, name, argument, { input, timeout, headers, signal, convert, isNeverHeld, login }) {
     this.name = name;
     this.#link = link;
+    this.#convert = convert;
+    this.#signal = signal;
     this.#source = new Source(input === undefined ? missingInput(name) : input);
     const pair = (this.#pair = link.multiplexer.open());
     const refusal = pair.isClosed ? noMemory() : undefined;
-    const options = { timeout, headers, refusal, isNeverHeld, login, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
+    const options = { name, timeout, headers, signal, convert, refusal, isNeverHeld, login, isAtMostOnce: true, hasStarted: () => pair.hasStarted };
     this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], options);
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     // The error of a source must reach an application that only reads the output.
     const hasEnded = () => (pair.hasReceivedAll && !this.#hasSourceFailed) || this.#checkEnd();
-    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded, leave: () => pair.stopReading() });
+    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded, signal, leave: () => pair.stopReading() });
     pair.onfailure = (error) => link.dropCall(this.id, error);
     pair.onstop = () => this.#source.close();
     this.#response = this.#follow();
@@ -126,7 +138,7 @@ export class StreamJob {
         if (pair.outflow.isStopped) return;
         const { done, value } = await source.next();
         if (done) return pair.finish(END);
-        pair.write(encode(value));
+        pair.write(encode(this.#convert ? this.#convert(value) : value));
       }
     } catch (error) {
       // A handler that has succeeded reads no more, even if its `stop` has not arrived.
@@ -155,12 +167,13 @@ export class StreamJob {
   /** @param {any} cause */
   #handleError(cause) {
     const { id, hasStarted, failure } = this.#pair;
-    const error = hasStarted ? cause : this.#explain(cause);
+    const isCancelled = this.#signal?.aborted && cause === this.#signal.reason;
+    const error = hasStarted || isCancelled ? cause : this.#explain(cause);
     this.#failure ??= { error };
     // A job that has not started is cancelled in reply to its first segment.
-    if (hasStarted && (failure || cause.reason === "timeout")) this.#link.multiplexer.cancel(id);
+    if (hasStarted && (failure || isCancelled || cause.reason === "timeout")) this.#link.multiplexer.cancel(id);
     const hasRun = hasStarted || (error?.reason === "processor-failed" && error.kind !== "not-found");
-    if (!hasRun && !this.#isObserved) this.#link.reportUnaccepted(this.name, undefined, error);
+    if (!hasRun && !isCancelled && !this.#isObserved) this.#link.reportUnaccepted(this.name, undefined, error);
   }
 
   /** @param {any} error */
@@ -177,6 +190,8 @@ export class StreamJob {
     return this.#hasEnded;
   }
 }
+
+keepUnproxied(StreamJob, "StreamJob");
 
 /**
  * A source that fails when it is read. That happens only if the handler takes input.

@@ -10,6 +10,7 @@ import { Reopening } from "./reopening.js";
 import { StreamJob } from "./streamjob.js";
 import { Deadline, MAX_TIMER, Sleeper } from "../base/timer.js";
 import { cooperate, queueTask, rejectCooperatively } from "../base/turn.js";
+import { keepUnproxied } from "../base/unproxied.js";
 
 /**
  * What a watch needs of its link, beyond what its streams do.
@@ -59,9 +60,9 @@ export class Watch {
    * @param {import("./streamjob.js").Link & ObservedLink} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {WatchOptions} options
+   * @param {WatchOptions & { convert?: (value: unknown) => unknown }} options
    */
-  constructor(link, name, argument, { timeout, headers, signal, keepTrying }) {
+  constructor(link, name, argument, { timeout, headers, signal, keepTrying, convert }) {
     this.name = name;
     this.#link = link;
     this.#login = link.currentLogin;
@@ -71,7 +72,7 @@ export class Watch {
     if (Number.isFinite(timeout)) this.#deadline = new Deadline(() => this.#timeOut(), Math.min(Number(timeout), MAX_TIMER));
     if (signal?.aborted) this.#abort(signal.reason);
     this.#handleLinkChange();
-    this.#follow(argument, headers).catch((error) => this.#finish(error, true));
+    this.#follow(argument, headers, convert).catch((error) => this.#finish(error, true));
   }
 
   get isConnected() {
@@ -149,10 +150,11 @@ export class Watch {
   /**
    * @param {unknown} givenArgument
    * @param {WatchOptions["headers"]} givenHeaders
+   * @param {(value: unknown) => unknown} [convert]
    */
-  async #follow(givenArgument, givenHeaders) {
+  async #follow(givenArgument, givenHeaders, convert) {
     // The caller may change these objects before a later attempt.
-    const argument = new Encoded(givenArgument);
+    const argument = new Encoded(convert ? convert(givenArgument) : givenArgument);
     const headers = givenHeaders && typeof givenHeaders === "object" ? { ...givenHeaders } : givenHeaders;
     while (!this.#end) {
       try {
@@ -263,3 +265,5 @@ export class Watch {
     this.#reportState();
   }
 }
+
+keepUnproxied(Watch, "Watch");

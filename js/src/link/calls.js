@@ -18,8 +18,11 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @typedef {object} Call
  * @property {string} type
  * @property {Job} [job]
+ * @property {string} [target] The ability or job that the application has named.
  * @property {number} [login]
+ * @property {boolean} isAtMostOnce Whether it must not reach another session once it has been transmitted.
  * @property {boolean} isAcked
+ * @property {boolean} [wasSent] Set when it leaves the outbox.
  * @property {(answer: Answer) => void} resolve
  * @property {(error: unknown) => void} reject
  * @property {(reason: string, isUnstarted?: boolean) => void} lose Ends a call that nobody will answer.
@@ -38,6 +41,7 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @property {(id: string) => void} [sent] Called before the message goes out.
  * @property {AbortSignal} [signal] Drops the call.
  * @property {GiveBack} [giveBack]
+ * @property {boolean} [isAtMostOnce]
  * @property {number} [login] Absent for a message that belongs to the session, and to no user.
  */
 
@@ -81,6 +85,15 @@ export class Calls {
   }
 
   /**
+   * Returns whether the message of an open call may have reached the peer.
+   * @param {string} id
+   */
+  wasSent(id) {
+    const call = this.#byId.get(id);
+    return call !== undefined && (call.isAcked || call.wasSent || this.#sender.outbox.wasSent(id));
+  }
+
+  /**
    * Returns whether `no-route` completes a call: it is an unregister, or the app has received it and is responding itself.
    * @param {string} id
    * @param {boolean} isFromGateway
@@ -93,29 +106,31 @@ export class Calls {
   /**
    * Sends a message, and resolves with its response.
    * @param {string} type
-   * @param {{ key?: string, [field: string]: unknown }} meta
+   * @param {{ key?: string, target?: string, [field: string]: unknown }} meta
    * @param {CallOptions} options
    * @returns {Promise<Answer>}
    */
-  start(type, meta, { payload, timeout, job, sent, signal, giveBack, login }) {
+  start(type, meta, { payload, timeout, job, sent, signal, giveBack, login, isAtMostOnce = false }) {
     return new Promise((resolve, reject) => {
       const message = this.#sender.encode(type, meta, payload);
       const { id } = message;
-      const call = this.#add(id, { type, job, resolve, reject, giveBack, login });
+      const call = this.#add(id, { type, job, target: job?.name ?? meta.target, resolve, reject, giveBack, login, isAtMostOnce });
       if (signal) call.unwatch = onAbort(signal, () => this.drop(id, signal.reason));
       job?.requested(id);
       if (job) this.scheduleProbe(job.probeInterval);
       sent?.(id);
       if (timeout !== undefined) {
         call.timer = new Deadline(() => {
-          if (job?.timedOut()) return this.drop(id, new RequestError("timeout"));
+          const error = new RequestError("timeout", undefined, { mayHaveRun: this.wasSent(id) });
+          if (job?.timedOut()) return this.drop(id, error);
           this.#sender.outbox.giveUp(id);
-          call.reject(new RequestError("timeout"));
+          call.reject(error);
         }, timeout);
       }
       /** @type {import("../delivery/sender.js").Settle} */
       const settle = (reason, sentTo) => {
         call.isAcked = !reason;
+        call.wasSent = sentTo !== undefined;
         if (sentTo && !call.isGivenBack) job?.transmitted(id, sentTo);
         if (reason) call.lose(reason, !sentTo && UNLINKED.has(reason));
         else if (!meta.key) job?.stands(/** @type {any} */ ({}));
@@ -132,14 +147,23 @@ export class Calls {
    * @param {unknown} error
    */
   drop(id, error) {
-    const call = this.#byId.get(id);
-    if (!call) return;
-    const wasSent = call.isAcked || this.#sender.outbox.wasSent(id);
-    call.reject(error);
-    this.#sender.outbox.giveUp(id);
+    const wasSent = this.wasSent(id);
+    this.withdraw(id, error);
     if (!wasSent || this.#link.peer.wire < 2) return;
     this.#sender.outbox.noteNotice(id, () => this.#notices.add(id));
     this.#notices.add(id);
+  }
+
+  /**
+   * Like `drop`, without a notice. The request is not transmitted again.
+   * @param {string} id
+   * @param {unknown} error
+   */
+  withdraw(id, error) {
+    const call = this.#byId.get(id);
+    if (!call) return;
+    call.reject(error);
+    this.#sender.outbox.giveUp(id);
   }
 
   /**
@@ -165,7 +189,7 @@ export class Calls {
     const isGivenBack = !meta.isOk && isUnavailable(meta.whyNotOk, payload) && givesBack(call, false);
     if (!isGivenBack) call.job?.answered(meta);
     if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
-    else call.reject(responseError(meta.whyNotOk ?? "rejected", payload));
+    else call.reject(responseError(meta.whyNotOk ?? "rejected", payload, call.target));
   }
 
   /**
@@ -173,7 +197,7 @@ export class Calls {
    * @param {string} id
    */
   isSpent(id) {
-    return this.#byId.get(id)?.job?.isAtMostOnce === true && this.#sender.outbox.wasSent(id);
+    return this.#byId.get(id)?.isAtMostOnce === true && this.#sender.outbox.wasSent(id);
   }
 
   /**
@@ -246,9 +270,10 @@ export class Calls {
   /**
    * Records a call, which removes itself when it ends.
    * @param {string} id
-   * @param {Pick<Call, "type" | "job" | "resolve" | "reject" | "giveBack" | "login">} fields
+   * @param {Pick<Call, "type" | "job" | "target" | "resolve" | "reject" | "giveBack" | "login" | "isAtMostOnce">} fields
    */
-  #add(id, { type, job, resolve, reject, giveBack, login }) {
+  #add(id, { resolve, reject, ...fields }) {
+    const { job } = fields;
     /** @type {<T>(done: (outcome: T) => void) => (outcome: T) => void} */
     const over = (done) => (outcome) => {
       call.timer?.cancel();
@@ -259,10 +284,10 @@ export class Calls {
     /** @type {Call["lose"]} */
     const lose = (reason, isUnstarted) => {
       if (this.#byId.has(id) && !(isUnstarted && givesBack(call, job !== undefined && call.isAcked))) job?.lose(reason);
-      call.reject(new RequestError(reason));
+      call.reject(new RequestError(reason, undefined, { mayHaveRun: this.wasSent(id) }));
     };
     /** @type {Call} */
-    const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject), lose, giveBack, login };
+    const call = { ...fields, isAcked: false, resolve: over(resolve), reject: over(reject), lose };
     this.#byId.set(id, call);
     return call;
   }

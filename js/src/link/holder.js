@@ -48,6 +48,7 @@ const [MIN_RETRY, MAX_RETRY] = [100, 2000];
  * @property {boolean} isHolding
  * @property {boolean} awaitsUser
  * @property {string} [finalReason]
+ * @property {string} [barredBy]
  * @property {Error} [connectionError]
  * @property {(login: number) => boolean} allows
  */
@@ -101,6 +102,7 @@ export class Holder {
   #review(request) {
     const link = this.#link;
     if (!link.allows(request.login)) return this.#fail(request, new RequestError("user-changed"));
+    if (link.barredBy) return this.#fail(request, new RequestError(link.barredBy));
     if (link.isHolding) return;
     // The peer may have named the user while the request was on its way here.
     if (link.state === "online" && !link.finalReason && !request.refusal) this.#retry(request);

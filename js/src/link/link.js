@@ -7,7 +7,7 @@ import { Calls } from "./calls.js";
 import { Encoded } from "../wire/cbor.js";
 import { CurrentMessages, describeRequests } from "./current.js";
 import { RequestError } from "../base/error.js";
-import { checkExtendedFields, checkFields } from "../base/fields.js";
+import { checkExtendedFields, checkFields, checkSignal } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
@@ -17,7 +17,6 @@ import { Job } from "../jobs/job.js";
 import { Lull } from "../delivery/lull.js";
 import { Multiplexer } from "../streams/multiplexer.js";
 import { Outage } from "./outage.js";
-import { Queries } from "../jobs/queries.js";
 import { Responder } from "./responder.js";
 import { SCHEDULING, parseScheduling } from "../jobs/scheduling.js";
 import { SEGMENT } from "../wire/segment.js";
@@ -29,6 +28,7 @@ import { Subscriptions } from "./subscriptions.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
 import { rejectCooperatively } from "../base/turn.js";
 import { parseMeta, parseUnregister } from "../wire/validation.js";
+import { keepUnproxied } from "../base/unproxied.js";
 import { Watch } from "../jobs/watch.js";
 
 /** Milliseconds in which a connection that is in doubt must answer a heartbeat. */
@@ -42,8 +42,10 @@ const RELAY_WINDOW = 4 << 20;
 const MIN_RELAY_WINDOW = 1 << 10;
 /** The option by which a request belongs to an earlier login. */
 const LOGIN = Symbol("login");
+/** The option with a function that converts each value which a request sends: its argument, its items and its signals. */
+export const CONVERT = Symbol("convert");
 
-export class Link extends Queries {
+export class Link {
   #napp;
   #sender;
   #calls;
@@ -83,11 +85,12 @@ export class Link extends Queries {
   decl = { abilities: [], events: [] };
   /** Whether the peer is a hub that has given this app a lease. */
   isLessor = false;
+  /** The reason with which new and held requests fail at once, until the link is online again. */
+  barredBy;
   /** Called with the state whenever that has changed. */
   onstate;
 
   constructor(napp, app) {
-    super();
     this.#napp = napp;
     this.app = app;
     const sender = (this.#sender = new Sender(napp, this, () => this.#largest));
@@ -118,9 +121,10 @@ export class Link extends Queries {
   }
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
-  async request(name, argument = {}, { timeout, headers, signal, [LOGIN]: login = this.currentLogin } = {}) {
+  async request(name, given = {}, { timeout, headers, signal, [LOGIN]: login = this.currentLogin, [CONVERT]: convert } = {}) {
     try {
       signal?.throwIfAborted();
+      const argument = convert ? convert(given) : given;
       const options = { timeout, headers, signal, login };
       return (await (this.isHolding ? this.#askPatiently(name, argument, options) : this.ask("ability", name, argument, options))).payload;
     } catch (error) {
@@ -137,35 +141,39 @@ export class Link extends Queries {
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
   run(name, argument = {}, options = {}) {
-    checkExtendedFields("option", options, ["key", "timeout", "headers", "skipRepeats"], SCHEDULING);
-    const { key, timeout, headers, skipRepeats } = options;
-    return new Job(this, name, argument, { key, timeout, headers, skipRepeats, scheduling: parseScheduling(options) });
+    checkExtendedFields("option", options, ["key", "timeout", "headers", "skipRepeats", "signal"], SCHEDULING);
+    const { key, timeout, headers, skipRepeats, signal, [CONVERT]: convert } = options;
+    checkSignal(signal);
+    return new Job(this, name, argument, { key, timeout, headers, skipRepeats, signal, convert, scheduling: parseScheduling(options) });
   }
 
   /** Starts a job with streams: sends it `input`, and returns the iterable of its output. */
   stream(name, argument = {}, options = {}) {
-    checkFields("option", options, ["input", "timeout", "headers"]);
-    return new StreamJob(this, name, argument, options);
+    checkFields("option", options, ["input", "timeout", "headers", "signal"]);
+    checkSignal(options.signal);
+    return new StreamJob(this, name, argument, { ...options, convert: options[CONVERT] });
   }
 
   /** Follows a value of the app across disconnects and restarts. */
   watch(name, argument = {}, options = {}) {
     checkFields("option", options, ["timeout", "headers", "signal", "keepTrying"]);
     if (typeof (options.keepTrying ?? false) !== "boolean") throw new TypeError("`keepTrying` must be a boolean");
-    return new Watch(this, name, argument, options);
+    return new Watch(this, name, argument, { ...options, convert: options[CONVERT] });
   }
 
   /** Joins a job with a key, or gets its result; starts none. */
-  join(name, key, { timeout, skipRepeats } = {}) {
-    return new Job(this, "NApp.join", name, { key, timeout, skipRepeats });
+  join(name, key, { timeout, skipRepeats, signal, [CONVERT]: convert } = {}) {
+    checkSignal(signal);
+    return new Job(this, "NApp.join", name, { key, timeout, skipRepeats, signal, convert });
   }
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
-  subscribe(pattern) {
+  subscribe(pattern, { signal } = {}) {
+    checkSignal(signal);
     const { responseTimeout, grace } = this.#napp.options;
     const login = this.currentLogin;
-    const attempt = (giveBack, timeout) => this.#subscriptions.add(pattern, login, timeout, giveBack);
-    const added = this.isHolding ? this.holder.send(attempt, { size: 0, timeout: grace, login }) : attempt(undefined, responseTimeout);
+    const attempt = (giveBack, timeout) => this.#subscriptions.add(pattern, { login, timeout, giveBack, signal });
+    const added = this.isHolding ? this.holder.send(attempt, { size: 0, timeout: grace, login, signal }) : attempt(undefined, responseTimeout);
     return added.catch(rejectCooperatively);
   }
 
@@ -256,8 +264,15 @@ export class Link extends Queries {
 
   /** Returns why a request of this login must stay out of the outbox, if it must. */
   checkLogin(login) {
+    if (this.barredBy) return this.barredBy;
     if (!this.allows(login)) return "user-changed";
     return login >= (this.#awaitedLogin ?? Infinity) ? "no-route" : undefined;
+  }
+
+  /** Sets or clears `barredBy`. */
+  bar(reason) {
+    this.barredBy = reason;
+    this.reviewHeld();
   }
 
   /** The next connection may be another user's. */
@@ -325,6 +340,7 @@ export class Link extends Queries {
     for (;;) {
       signal?.throwIfAborted();
       if (login !== undefined && !this.allows(login)) throw new RequestError("user-changed");
+      if (this.barredBy) throw new RequestError(this.barredBy);
       if (this.#napp.isClosed && this.state === "dropped") this.#refusal ??= "terminated";
       // A link that was dropped may have a successor.
       const link = this.#refusal ? this : this.#napp.link(this.app);
@@ -525,11 +541,21 @@ export class Link extends Queries {
   ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack, login } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
-    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login });
+    // A key makes a request repeatable.
+    const isAtMostOnce = job?.isAtMostOnce || (this.#napp.isAtMostOnce && !meta.key);
+    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login, isAtMostOnce });
+  }
+
+  wasSent(id) {
+    return this.#calls.wasSent(id);
   }
 
   dropCall(id, error) {
     this.#calls.drop(id, error);
+  }
+
+  withdrawCall(id, error) {
+    this.#calls.withdraw(id, error);
   }
 
   retainCall(id, name, key) {
@@ -598,7 +624,7 @@ export class Link extends Queries {
     this.account.set("declaration", theirs.size);
     this.#sender.bind(channel);
     this.#theirs = { ...theirs, own: before.own };
-    this.#refusal = this.#awaitedLogin = undefined;
+    this.#refusal = this.#awaitedLogin = this.barredBy = undefined;
     this.#napp.logins.confirm(this.app);
     this.decl = theirs.decl;
     this.#graceTimer?.cancel();
@@ -835,3 +861,5 @@ export class Link extends Queries {
     });
   }
 }
+
+keepUnproxied(Link, "Link");

@@ -1,6 +1,7 @@
 // @ts-check
 // The subscriptions that this app holds at one peer. They are made again when the peer has lost them.
 
+import { onAbort } from "../jobs/abandon.js";
 import { UNLINKED } from "./calls.js";
 import { RequestError } from "../base/error.js";
 import { Subscription, triggersItself } from "../base/stream.js";
@@ -39,23 +40,27 @@ export class Subscriptions {
 
   /**
    * @param {string} pattern
-   * @param {number} login
-   * @param {number} timeout In milliseconds.
-   * @param {() => void} [giveBack] Called if it fails for lack of a link. A subscription ends with its link, so it is safe to repeat.
+   * @param {object} options
+   * @param {number} options.login
+   * @param {number} options.timeout In milliseconds.
+   * @param {() => void} [options.giveBack] Called if it fails for lack of a link. A subscription ends with its link, so it is safe to repeat.
+   * @param {AbortSignal} [options.signal] Ends the subscribe, and later the subscription.
    */
-  async add(pattern, login, timeout, giveBack) {
+  async add(pattern, { login, timeout, giveBack, signal }) {
+    signal?.throwIfAborted();
     const subscription = /** @type {Held} */ (/** @type {unknown} */ (new Subscription(this.#link, pattern)));
     subscription.login = login;
     try {
-      await this.#subscribe(subscription, timeout);
+      await this.#subscribe(subscription, timeout, signal);
     } catch (error) {
       // A drop in the same turn as the failure has kept it for `resume`.
       subscription.end();
-      if (UNLINKED.has(/** @type {RequestError} */ (error).reason)) giveBack?.();
+      if (error instanceof RequestError && UNLINKED.has(error.reason)) giveBack?.();
       throw error;
     }
     subscription.isForNative = this.#link.isNative;
     if (!this.#link.isNative) subscription.missed = undefined;
+    if (signal) this.#endOnAbort(subscription, signal);
     return subscription;
   }
 
@@ -101,6 +106,20 @@ export class Subscriptions {
     this.#byId.clear();
   }
 
+  /**
+   * @param {Held} subscription
+   * @param {AbortSignal} signal
+   */
+  #endOnAbort(subscription, signal) {
+    const abort = () => {
+      subscription.fail(signal.reason);
+      subscription.discard();
+      this.remove(subscription);
+    };
+    if (signal.aborted) abort();
+    else if (!subscription.hasEnded) subscription.onend = onAbort(signal, abort);
+  }
+
   /** @param {Held[]} subscriptions */
   #keep(subscriptions) {
     for (const subscription of subscriptions) this.#lost.add(subscription);
@@ -124,7 +143,7 @@ export class Subscriptions {
       }
       this.#subscribe(subscription).catch(({ reason }) => {
         // A subscribe that is repeated after `session-lost` gets `no-route` if the link was dropped meanwhile.
-        const isUnlinked = reason === "peer-gone" || (reason === "no-route" && this.#link.state === "dropped");
+        const isUnlinked = reason === "peer-gone" || (["no-route", "unauthorized"].includes(reason) && this.#link.state === "dropped");
         if (isUnlinked && this.#isKept()) this.#subscribeAgain([subscription]);
         else if (reason === "user-changed") subscription.fail(new RequestError(reason));
         else subscription.end();
@@ -135,18 +154,20 @@ export class Subscriptions {
   /**
    * @param {Held} subscription
    * @param {number} [timeout]
+   * @param {AbortSignal} [signal]
    */
-  async #subscribe(subscription, timeout) {
+  async #subscribe(subscription, timeout, signal) {
     const payload = { targetSubName: subscription.pattern };
     // Events may come before the response.
     const sent = (/** @type {string} */ id) => this.#byId.set((subscription.id = id), subscription);
     for (;;) {
       try {
-        return await this.#calls.start("subscribe", {}, { payload, timeout, sent, login: subscription.login });
+        return await this.#calls.start("subscribe", {}, { payload, timeout, sent, signal, login: subscription.login });
       } catch (error) {
-        const { reason } = /** @type {RequestError} */ (error);
+        const reason = error instanceof RequestError ? error.reason : undefined;
         this.#byId.delete(subscription.id);
-        if (reason === "timeout") this.#unsubscribe(subscription.id);
+        if (reason === "timeout" || signal?.aborted) this.#unsubscribe(subscription.id);
+        signal?.throwIfAborted();
         if (reason !== "session-lost" || subscription.hasEnded) throw error;
       }
     }

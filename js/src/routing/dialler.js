@@ -69,6 +69,7 @@ const IMPATIENT_WAIT = 1000;
  * @property {import("./router.js").Router} router
  * @property {Set<(value?: unknown) => void>} waiting
  * @property {(link: Link) => object} describe
+ * @property {(error: Error) => void} [handleDialFailure] Called for each failed redial, and each failed dial of a `forever` target.
  * @property {(wish: Wish) => void} keep Calls `Dialler.keep`, unless a subclass does not dial again.
  */
 
@@ -288,6 +289,7 @@ export class Dialler {
   #redialFailed(wish, error) {
     const { link } = wish;
     failuresOf(wish).last = error;
+    if (!wish.isUrgent) this.#napp.handleDialFailure?.(error);
     if (canHeal(error) || wish.isUrgent) return;
     this.#warn(wish, error);
     if (!(error instanceof FinalRefusal)) return;
@@ -355,6 +357,7 @@ export class Dialler {
       const refusal = failures.refusalAt(address);
       if (refusal) throw refusal;
       return this.#ask({ address, headers }, share).catch((error) => {
+        if (!this.#sleeper.isClosed) this.#napp.handleDialFailure?.(error);
         if (canHeal(error) && isRefusal(error)) {
           failures.rest(address, error);
           failures.report(this.#napp, undefined, error);

@@ -1,19 +1,15 @@
-// How two apps meet (specification, sections 4.1 and 4.2).
+// The dialling side of a register, and what both sides share (specification, section 4.1).
 
 import { isLocal } from "../transport/address.js";
 import { DecodeBudget } from "../wire/budget.js";
-import { covers } from "../base/names.js";
-import { ofLargestSource } from "../base/collections.js";
 import { areFixed, obtain } from "./credentials.js";
 import { RequestError } from "../base/error.js";
 import { MIN_BULK, flowOf } from "../delivery/flow.js";
-import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "../wire/frames.js";
+import { Assembler, FRAGMENT_OVERHEAD, FrameError, frames } from "../wire/frames.js";
 import { LimitError } from "../base/limits.js";
 import { Deadline } from "../base/timer.js";
-import { hasEnvelope, parsePeer } from "../wire/validation.js";
+import { hasEnvelope } from "../wire/validation.js";
 
-/** Estimated memory that a register may take when decoded, beyond what its declaration may, and the entries of a map in it. */
-const [REGISTER_MEMORY, REGISTER_ENTRIES] = [4 << 20, 1024];
 /** Milliseconds for the functions that supply the credentials of one dial. */
 const CREDENTIAL_TIMEOUT = 10_000;
 
@@ -21,7 +17,7 @@ const CREDENTIAL_TIMEOUT = 10_000;
  * Passes each encoded message of a connection to `receive`, starting with the `early` ones, and closes the connection if that throws.
  * Unfinished messages are charged to `link`. Without a link they are capped.
  */
-function read(channel, receive, { early = [], link } = {}) {
+export function read(channel, receive, { early = [], link } = {}) {
   channel.assembler ??= new Assembler();
   const guard = (handle) => (value) => {
     try {
@@ -62,19 +58,19 @@ function read(channel, receive, { early = [], link } = {}) {
 }
 
 /** Decodes a message that can be answered. Its `size` is an estimate of the memory that it takes. */
-function parse(napp, bytes, budget = new DecodeBudget(napp.limits.memoryMax)) {
+export function parse(napp, bytes, budget = new DecodeBudget(napp.limits.memoryMax)) {
   const message = napp.decode(bytes, budget);
   if (!hasEnvelope(message)) throw new FrameError("decode-failed");
   message.size = bytes.length + budget.used;
   return message;
 }
 
-function write(napp, channel, message) {
+export function write(napp, channel, message) {
   for (const frame of frames(napp.encode(message), napp.limits.chunkSize)) channel.send(frame);
 }
 
 /** Returns a function that appends encoded messages to `early`, up to an estimated `max` bytes of memory. */
-function buffer(early, max) {
+export function buffer(early, max) {
   let held = 0;
   return (bytes) => {
     held += bytes.length + FRAGMENT_OVERHEAD;
@@ -154,81 +150,6 @@ function withNote(error, note) {
   if (!note || !["unreachable", "response-timeout"].includes(error.reason)) return error;
   const noted = new RequestError(error.reason, { error: `${error.message}; ${note}` });
   return Object.assign(noted, error.cause && { cause: error.cause });
-}
-
-/** Somebody has connected, and must register soon. */
-export function accept(napp, channel) {
-  if (napp.isClosed) return channel.close();
-  const timer = new Deadline(() => channel.close("handshake-timeout"), napp.options.handshakeTimeout);
-  napp.handshakes.add(channel);
-  channel.onclose = () => {
-    napp.handshakes.delete(channel);
-    timer.cancel();
-  };
-  channel.limit = channel.allowance = MAX_FIRST;
-  read(channel, (bytes) => {
-    const register = parse(napp, bytes, new DecodeBudget(REGISTER_MEMORY + 32 * napp.limits.maxDeclBytes, REGISTER_ENTRIES));
-    if (register.type !== "register") return;
-    timer.cancel();
-    Object.assign(register, { peer: undefined, refusal: undefined }, parsePeer(register.payload, napp.limits.maxDeclBytes));
-    const early = [];
-    read(channel, buffer(early, 4 * MAX_FIRST));
-    decide(napp, channel, register, (refusal) => napp.handshakes.delete(channel) && answer(napp, channel, register, early, refusal));
-  });
-}
-
-/** Calls `answer` with why an app may not come in, or with nothing: in the same turn in which that was seen. */
-async function decide(napp, channel, register, answer) {
-  const { from, payload } = register;
-  const refusal = await judge(napp, channel, register);
-  if (refusal) return answer(refusal);
-  for (;;) {
-    // Both dial each other, and one of the two connections is enough.
-    if (payload.link && napp.isDialling(from) && napp.app < from) return answer("appId-in-use");
-    const link = napp.links.get(from);
-    if (!link?.isDirect) return answer();
-    if (await link.isAlive()) return answer("appId-in-use");
-  }
-}
-
-/** Why an app may not come in, whether or not it is here already. */
-async function judge(napp, { source, certificate }, { from, to, v, payload, refusal }) {
-  if (from === "*" || from === napp.app || refusal === "malformed") return "malformed";
-  if (to !== napp.app) return "expect-mismatch";
-  if (v?.major !== 2) return "version-mismatch";
-  if (certificate && !covers(certificate.all, from)) return "unauthorized";
-  if (refusal || !napp.admit) return refusal;
-  return napp.throttle.check(source, from, payload.auth, () => napp.admit(from, payload.auth, {}));
-}
-
-/** Returns whether `app` may have a link. At the limit, evicts a link of the source with the most, or else an offline link. */
-export function reserveLink(napp, app) {
-  if (napp.links.has(app) || napp.links.size < napp.limits.maxLinks) return true;
-  const accepted = [...napp.links.values()].filter((link) => link.state !== "dropped" && !napp.keeps(link));
-  const largest = ofLargestSource(accepted);
-  const isOffline = (link) => link.state === "offline";
-  const victim = largest.length > 1 ? (largest.find(isOffline) ?? largest[0]) : accepted.find(isOffline);
-  victim?.evict("maxLinks");
-  return victim !== undefined;
-}
-
-function answer(napp, channel, register, early, refusal) {
-  if (napp.isClosed) return channel.close();
-  const parentId = register.id;
-  const say = (type, meta, payload) => write(napp, channel, napp.message(type, register.from, meta, payload));
-  say("ack", { parentId });
-  if (!refusal) napp.links.get(register.from)?.dropIfDisplaced(register.peer);
-  if (!refusal && !reserveLink(napp, register.from)) refusal = "limit-reached";
-  if (refusal) {
-    say("response", { parentId, isOk: false, whyNotOk: refusal }, {});
-    return channel.close();
-  }
-  channel.onregistered?.();
-  channel.allowance = Infinity;
-  const link = napp.link(register.from);
-  const greet = () => say("response", { parentId, isOk: true }, napp.describe(link));
-  const isAuthenticated = Boolean(napp.admit || channel.certificate);
-  return bind(napp, channel, link, { ...register.peer, size: register.size, isAuthenticated }, early, greet);
 }
 
 /** The app is online by this connection. */

@@ -1,13 +1,13 @@
 // @ts-check
 // Links to apps behind gateways: introductions, routes and presence notices (specification, section 9).
 
+import { reserveLink } from "./accepting.js";
 import { FULL } from "../transport/channel.js";
 import { RequestError } from "../base/error.js";
 import { Failures } from "./failures.js";
 import { frames } from "../wire/frames.js";
 import { RECEIPT, isNativeId, isUnqueuedId, unqueuedId } from "../wire/ids.js";
 import { Introduction } from "./introduction.js";
-import { reserveLink } from "./registering.js";
 import { Relay, Uplink } from "./relay.js";
 import { Deadline } from "../base/timer.js";
 import { isWithin, parseIntroduction } from "../wire/validation.js";

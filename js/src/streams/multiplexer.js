@@ -37,8 +37,10 @@ export class Multiplexer {
   #isScheduled = false;
   /** @type {(() => void) | undefined} Called when a segment with data is received or acknowledged. */
   ondata;
+  /** @type {number | undefined} */
+  #envelopeBytes;
   #nextId;
-  #envelope;
+  #caller;
   #flight;
   #share;
   #link;
@@ -56,7 +58,7 @@ export class Multiplexer {
     this.#sender = sender;
     this.#flight = new Flight(napp.limits);
     this.#nextId = Number.parseInt(napp.random(6), 16);
-    this.#envelope = ENVELOPE + new TextEncoder().encode(napp.app + link.app).length;
+    this.#caller = napp.app;
     this.limits = napp.limits;
     this.maxItemBytes = maxItemBytes;
   }
@@ -166,6 +168,11 @@ export class Multiplexer {
 
   #account() {
     this.#link.account.set("segments", CANCEL_COST * this.#cancels.size + this.#flight.allocated);
+  }
+
+  /** Measured on first use, because a client's link may get its name after its first request. */
+  get #envelope() {
+    return (this.#envelopeBytes ??= ENVELOPE + new TextEncoder().encode(this.#caller + this.#link.app).length);
   }
 
   get #largestPayload() {

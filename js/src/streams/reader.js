@@ -3,6 +3,7 @@
 
 import { StreamError } from "../base/error.js";
 import { cooperate, rejectCooperatively } from "../base/turn.js";
+import { keepUnproxied } from "../base/unproxied.js";
 
 /**
  * What differs between a caller and a handler.
@@ -11,6 +12,7 @@ import { cooperate, rejectCooperatively } from "../base/turn.js";
  * @property {() => boolean} hasEnded Called when no item is ready. Throws if the stream was cut short.
  * @property {(cause: StreamError) => void} leave Called when the application reads no more.
  * @property {() => Promise<void>} [pausePoint]
+ * @property {AbortSignal} [signal] Fails the reads, even if items have arrived.
  */
 
 /** @type {IteratorResult<unknown>} */
@@ -54,6 +56,7 @@ export class Reader {
     while (!this.#isComplete) {
       if (this.#side.pausePoint) await this.#side.pausePoint();
       if (this.#error) throw this.#error;
+      this.#side.signal?.throwIfAborted();
       const item = this.#pair.read();
       if (item) return { done: false, value: this.#decode(item) };
       this.#isComplete = this.#side.hasEnded();
@@ -82,3 +85,5 @@ export class Reader {
     this.#pair.wake();
   }
 }
+
+keepUnproxied(Reader, "Reader");

@@ -4,6 +4,7 @@
 import { withoutQuery } from "../base/error.js";
 
 const SCHEME = /^[a-z]+:\/\//i;
+const RELATIVE = /^\.{0,2}\//;
 
 /**
  * Puts the scheme in lower case, and reduces a TCP address to `HOST:PORT`.
@@ -11,7 +12,24 @@ const SCHEME = /^[a-z]+:\/\//i;
  */
 export function normalizeAddress(text) {
   const address = text.trim().replace(SCHEME, (scheme) => scheme.toLowerCase()).replace(/^tcp:\/\//, "");
-  return SCHEME.test(address) ? address : address.replace(/\/$/, "");
+  return SCHEME.test(address) || isRelative(address) ? address : address.replace(/\/$/, "");
+}
+
+/** @param {string} address */
+export function isRelative(address) {
+  return RELATIVE.test(address);
+}
+
+/**
+ * Turns an HTTP URL, or a relative one, into that of its WebSocket. A relative one stays as it is where there is no page.
+ * @param {string} address
+ */
+function resolve(address) {
+  const base = Reflect.get(globalThis, "document")?.baseURI ?? Reflect.get(globalThis, "location")?.href;
+  // A worker may have a `blob:` URL, which is no base for a path.
+  const url = isRelative(address) && /^(blob:)?https?:/.test(base) ? new URL(address, base.replace(/^blob:/, "")).href : address;
+  // A WebSocket rejects a fragment.
+  return /^https?:\/\//.test(url) ? url.replace(/^http/, "ws").split("#")[0] : url;
 }
 
 /**
@@ -34,11 +52,15 @@ export function parseTarget(target) {
  * @param {string} target
  */
 function findSeparator(target) {
-  const url = target.search(/wss?:\/\//i);
+  const url = target.search(/(ws|http)s?:\/\/|(^|@)\s*\.{0,2}\//i);
   const query = url < 0 ? -1 : target.indexOf("?", url);
   const head = query < 0 ? target : target.slice(0, query);
-  const beforeScheme = head.search(/@\s*(tcp|tls|wss?):\/\//i);
-  return beforeScheme < 0 ? head.lastIndexOf("@") : beforeScheme;
+  const beforeScheme = head.search(/@\s*(tcp|tls|wss?|https?):\/\//i);
+  if (beforeScheme >= 0) return beforeScheme;
+  // An app id may start like a path, so a `HOST:PORT` behind it decides.
+  if (isRelative(head.trimStart()) && !/@[^/]+:\d+\/?\s*$/.test(head)) return -1;
+  const beforePath = head.search(/@\s*\.{0,2}\//);
+  return beforePath < 0 ? head.lastIndexOf("@") : beforePath;
 }
 
 /**
@@ -56,7 +78,7 @@ function splitAddresses(list) {
     else if (item.trim() === "") throw new TypeError(`\`${withoutQuery(list)}\` contains an empty address`);
     else addresses.push((SCHEME.exec(previous)?.[0] ?? "") + item.trim());
   }
-  return addresses.map(normalizeAddress);
+  return addresses.map(normalizeAddress).map(resolve);
 }
 
 /**

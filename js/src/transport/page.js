@@ -15,3 +15,14 @@ export function watchPage(onchange) {
     scope.document?.removeEventListener?.("visibilitychange", onvisibility);
   };
 }
+
+/**
+ * Calls `onend` when the page is closed or reloaded, but not when it enters the back/forward cache. Returns the function that ends this.
+ * @param {() => void} onend
+ */
+export function watchPageEnd(onend) {
+  const scope = /** @type {Partial<EventTarget>} */ (globalThis);
+  const onhide = (/** @type {Event & { persisted?: boolean }} */ event) => event.persisted || onend();
+  scope.addEventListener?.("pagehide", onhide);
+  return () => scope.removeEventListener?.("pagehide", onhide);
+}

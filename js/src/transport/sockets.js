@@ -1,6 +1,6 @@
 // Opens connections and servers with what the platform has. `node.js` is loaded on demand, because a browser cannot load it.
 
-import { parseProxy } from "./address.js";
+import { isRelative, parseProxy } from "./address.js";
 import { WebChannel } from "./channel.js";
 import { lastingCause, unreachable, withoutQuery } from "../base/error.js";
 
@@ -68,9 +68,9 @@ export function checkHeadersOption(option) {
  */
 export function checkAddress(address) {
   const shown = withoutQuery(address);
-  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${shown}\`: the HTTP transport is not supported, use ws:// or wss://`);
+  if (isRelative(address)) throw new TypeError(`cannot dial \`${shown}\`: a relative address needs a page that was served over HTTP`);
   if (WEB.test(address) || (isNode && (address.startsWith("tls://") || !address.includes("://")))) return;
-  throw new TypeError(`\`${shown}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
+  throw new TypeError(`\`${shown}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : "/PATH, "}ws://… or wss://…`);
 }
 
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */

@@ -1,19 +1,20 @@
 // @ts-check
-// The built-in abilities of workers, gateways and hubs, as methods of `Link`. `nacp.d.ts` documents them.
+// The built-in abilities of workers, gateways and hubs, as methods of a link. `nacp.d.ts` documents them.
 
-import { HUB_OPTIONS, Results, add, askHub, copyNotes, encodeQuery, select } from "./batches.js";
+import { HUB_OPTIONS, Results, add, askHub, copyNotes, encodeQuery, select } from "../jobs/batches.js";
 import { RequestError } from "../base/error.js";
 import { checkExtendedFields, checkFields } from "../base/fields.js";
-import { Job } from "./job.js";
-import { SCHEDULING, isUnknownRequest, parseScheduling } from "./scheduling.js";
-import { STAGES } from "./stages.js";
+import { Job } from "../jobs/job.js";
+import { Link } from "./link.js";
+import { SCHEDULING, isUnknownRequest, parseScheduling } from "../jobs/scheduling.js";
+import { STAGES } from "../jobs/stages.js";
 
 /** @typedef {import("../../nacp.js").JobRecord} JobRecord */
 /** @typedef {import("../../nacp.js").JobSelector} JobSelector */
 /** @typedef {{ jobs: JobRecord[], next?: number | bigint } & import("../../nacp.js").FilterNotes} Page */
 /** @typedef {{ timeout?: number }} Options */
 /** @typedef {{ caller: string, withLogin(options?: Options): Options }} Caller */
-/** @typedef {import("./batches.js").Hub & Pick<import("../../nacp.js").Link, "history" | "jobs"> & Caller} Self */
+/** @typedef {import("../jobs/batches.js").Hub & Pick<import("../../nacp.js").Link, "history" | "jobs"> & Caller} Self */
 
 /**
  * Returns the id by which an app knows a job, looking it up if only the key is given.
@@ -113,7 +114,7 @@ async function controlSchedule(link, id, action, options = {}) {
   return askHub(link, "NApp.schedule", { id, action }, options);
 }
 
-export class Queries {
+export class QueryLink extends Link {
   /**
    * @this {Self}
    * @param {Options} [options]

@@ -1,0 +1,342 @@
+// @ts-check
+// What every app needs: its identity, its links, and the dialler that restores them. A subclass adds the handlers and the router, so
+// that a client's bundle has neither.
+
+import { call } from "../base/callback.js";
+import { decode, encodeMessage } from "../wire/cbor.js";
+import { MessageClock } from "../base/clock.js";
+import { DedupWindow } from "../base/collections.js";
+import { Dialler } from "../routing/dialler.js";
+import { Ledger } from "../streams/ledger.js";
+import { PROTOCOL, resolveLimits } from "../base/limits.js";
+import { Logins } from "../link/logins.js";
+import { Memory } from "../base/memory.js";
+import { watchPage } from "../transport/page.js";
+import { checkProxy, dial } from "../transport/sockets.js";
+import { MAX_TIMER, Sleeper } from "../base/timer.js";
+import { rejectCooperatively } from "../base/turn.js";
+import { tagOf } from "../wire/ids.js";
+import { fits } from "../wire/validation.js";
+
+/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../../nacp.js").Warning} Warning */
+
+/**
+ * What `Core` and its links need of the handlers.
+ * @typedef {object} Handlers
+ * @property {import("../../nacp.js").Decl} decl
+ * @property {boolean} hasWork
+ * @property {(link: Link, request: any) => void} serve
+ * @property {(isLost: (hub: Link) => boolean, reason: string) => () => void} cancel
+ * @property {() => () => void} close
+ */
+
+/**
+ * What they need of the router.
+ * @typedef {Pick<import("../routing/router.js").Router, "isGateway" | "wasGateway" | "wants" | "lastError" | "halfOpenBy" | "leaveHalfOpen"
+ *   | "update" | "forget" | "reviewHeld" | "reviveRefused" | "skipBackoff">} Router
+ */
+
+const DEFAULTS = {
+  /** Milliseconds until an unacknowledged message counts as lost, with its connection. */
+  ackTimeout: 10_000,
+  /** Milliseconds that an app is remembered without a connection. */
+  grace: 120_000,
+  heartbeatInterval: 60_000,
+  connectTimeout: 10_000,
+  responseTimeout: 10_000,
+  handshakeTimeout: 5_000,
+};
+
+export class Core {
+  /** @type {Map<string, Link>} */
+  #links = new Map();
+  /** @type {(() => void) | undefined} */
+  #unwatchPage;
+  /** Differs at each start, which shows the peers that this app has forgotten everything. */
+  #instance = this.random(16);
+  #Link;
+
+  dialler = new Dialler(/** @type {any} */ (this));
+  clock = new MessageClock();
+  /** @type {Set<(value?: unknown) => void>} Wakes those that wait for a link to change. */
+  waiting = new Set();
+  /** The record of failed IP addresses that `Connector` keeps across dials. */
+  failedEndpoints = new Set();
+  sleeper = new Sleeper();
+  isClosed = false;
+  /** Whether a transmitted request fails instead of being replayed to another instance of its peer, unless it is repeatable. */
+  isAtMostOnce = false;
+  /** @type {((link: Link) => void) | undefined} Called whenever the state of a link has changed, also of one that the peer has dialled. */
+  onlink;
+  /** @type {((warning: Warning) => void) | undefined} Called whenever something is dropped, refused at a limit, or times out. */
+  onwarning;
+
+  /**
+   * @param {string | undefined} app
+   * @param {import("../../nacp.js").Options} options
+   * @param {(core: Core) => { handlers: Handlers, router: Router, Link: new (core: Core, app: string) => Link }} createParts
+   */
+  constructor(app, { auth, tls, proxy, limits, ...times }, createParts) {
+    this.app = app ?? `js-${this.random(4)}`;
+    if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
+    this.limits = resolveLimits(limits);
+    this.logins = new Logins(2 * this.limits.maxLinks, (peer) => this.#links.has(peer));
+    this.memory = new Memory(this.limits.memoryMax);
+    this.streamLedger = new Ledger(this.limits, this.memory);
+    const { handlers, router, Link } = createParts(this);
+    this.handlers = handlers;
+    this.router = router;
+    this.#Link = Link;
+    this.auth = auth;
+    this.tls = tls;
+    this.httpProxy = checkProxy(proxy);
+    this.options = Object.fromEntries(Object.entries(DEFAULTS).map(([name, time]) => [name, Math.min(Reflect.get(times, name) ?? time, MAX_TIMER)]));
+  }
+
+  /** The links to other apps, by their ids. */
+  get links() {
+    return this.#links;
+  }
+
+  /**
+   * Connects to `[APP@]ADDRESS`, and reconnects whenever the connection is lost. Resolves with the link.
+   * @param {string} target
+   * @param {import("../../nacp.js").ConnectOptions} [options]
+   */
+  connect(target, options) {
+    if (!this.isClosed) this.#unwatchPage ??= watchPage(() => this.networkChanged());
+    return this.dialler.connect(target, options).catch(rejectCooperatively);
+  }
+
+  /** Checks the connections, and skips the backoff of those that are lost. */
+  networkChanged() {
+    for (const link of this.#links.values()) if (link.isDirect) link.challenge();
+    this.dialler.skipBackoff();
+    this.router.skipBackoff();
+  }
+
+  /** Dials again with the current credentials, after a login or a logout. */
+  reauthenticate() {
+    if (this.isClosed) return;
+    this.logins.reauthenticate((app) => this.#links.get(app)?.isAccepted === true);
+    this.dialler.reauthenticate();
+    this.router.reviveRefused();
+    const links = [...this.#links.values()].filter((link) => !link.isAccepted && (link.isDirect || link.via || this.keeps(link)));
+    // A link that goes offline calls the application, which may use any other.
+    for (const link of links) link.expectUser();
+    for (const link of links) if (link.isDirect) link.endAdmission();
+    this.router.skipBackoff();
+  }
+
+  /** Unregisters from all peers. */
+  async close() {
+    this.isClosed = true;
+    this.#unwatchPage?.();
+    const reportDiscarded = this.handlers.close();
+    this.stopAccepting();
+    this.dialler.close();
+    const links = [...this.#links.values()];
+    const leave = (/** @type {Link} */ link) => link.disconnect("terminated");
+    // A gateway must first carry the last messages to the apps behind it.
+    const inUse = new Set(links.map((link) => (link.channel ?? this.router.halfOpenBy(link))?.gateway).filter(Boolean));
+    await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
+    await Promise.all([...inUse].map(leave));
+    this.sleeper.close();
+    reportDiscarded();
+  }
+
+  // The other modules of this package use the following members.
+
+  /** Closes the listeners and the unfinished handshakes of a subclass that has any. */
+  stopAccepting() {}
+
+  /** @param {object} message */
+  encode(message) {
+    return encodeMessage(message);
+  }
+
+  /**
+   * @param {Uint8Array} bytes
+   * @param {import("../wire/budget.js").DecodeBudget} [budget]
+   */
+  decode(bytes, budget) {
+    return decode(bytes, budget);
+  }
+
+  dedupWindow() {
+    return new DedupWindow(PROTOCOL.dedupWindow);
+  }
+
+  /**
+   * Deferred, so that the callback may use the app without interrupting the operation that warns. Lost work must not go unnoticed, so its
+   * warnings have a `text` for the console, which stands in for a missing callback.
+   * @param {Warning} warning
+   * @param {string} [text]
+   */
+  warn(warning, text) {
+    if (this.onwarning) queueMicrotask(() => this.onwarning?.(warning));
+    else if (text) console.warn(`nacp: ${text}`);
+  }
+
+  /** @param {number} bytes */
+  random(bytes) {
+    const random = crypto.getRandomValues(new Uint8Array(bytes));
+    return Array.from(random, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  }
+
+  /**
+   * @param {string} type
+   * @param {string} to
+   * @param {object} meta
+   * @param {unknown} [payload]
+   */
+  message(type, to, meta, payload) {
+    const [, a, b, c, d, e] = /** @type {string[]} */ (/(.{8})(.{4}).(.{3})(.{4})(.{12})/.exec(this.random(16)));
+    const end = type === "ack" || type === "response" ? e.slice(0, 4) + tagOf(this.#instance) : e;
+    const id = `${a}-${b}-8${c}-a${d.slice(1)}-${end}`;
+    const v = { major: 2, minor: 1 };
+    return { v, type, id, from: this.app, to, t: this.clock.now(), payload, meta };
+  }
+
+  get decl() {
+    return this.handlers.decl;
+  }
+
+  /**
+   * Returns the payload of this app's register, or of its response to one.
+   * @param {Link} link
+   */
+  describe(link) {
+    return { isGateway: false, decl: this.decl, ...this.session(link) };
+  }
+
+  /**
+   * Returns the keys that identify this app's session with a peer.
+   * @param {Link} link
+   */
+  session(link) {
+    return { instance: this.#instance, link: link.id, wire: 2, maxMessageBytes: this.limits.maxMessageBytes };
+  }
+
+  /** Returns the name of an event that nobody emits. */
+  sentinel() {
+    return `nacp:sentinel:${this.random(16)}`;
+  }
+
+  /**
+   * Returns the link to an app, and creates it if there is none.
+   * @param {string} app
+   */
+  link(app) {
+    const link = this.#links.get(app) ?? new this.#Link(this, app);
+    this.#links.set(app, link);
+    return link;
+  }
+
+  /** @param {Link} link */
+  changed(link) {
+    this.dialler.update(link);
+    this.router.update(link);
+    this.#tidy(link);
+    call(this.onlink, link);
+  }
+
+  /**
+   * Returns whether the app is dialled again whenever it is lost.
+   * @param {Link} link
+   */
+  redials(link) {
+    return this.dialler.redials(link);
+  }
+
+  /** @param {string} app */
+  isDialling(app) {
+    return this.dialler.isDialling(app);
+  }
+
+  /**
+   * Returns whether the link is restored whenever it is lost, directly or through a gateway.
+   * @param {Link} link
+   */
+  keeps(link) {
+    return this.redials(link) || this.router.wants(link);
+  }
+
+  /**
+   * Returns whether a connection that could carry the link is open, or is still being dialled.
+   * @param {Link} link
+   */
+  mayConnect(link) {
+    return link.state === "online" || this.redials(link) || this.dialler.hasGateway;
+  }
+
+  /**
+   * Returns whether the option `forever` covers the link.
+   * @param {Link} link
+   */
+  waitsFor(link) {
+    return !this.isClosed && (this.dialler.isForever(link) || (this.router.wants(link) && this.dialler.foreverGateways.length > 0));
+  }
+
+  /**
+   * @param {Link} link
+   * @returns {Error | undefined}
+   */
+  connectionError(link) {
+    const gateways = this.router.wants(link) ? this.dialler.foreverGateways : [];
+    return this.dialler.lastError(link) ?? this.router.lastError(link) ?? gateways.map((gateway) => this.dialler.lastError(gateway)).find(Boolean);
+  }
+
+  /**
+   * Stops the attempts of the hubs that were reached only by a link which will not be restored.
+   * @param {Link} lost
+   * @param {string} reason
+   */
+  cancelAttempts(lost, reason) {
+    const hasGateway = this.dialler.links.some((link) => link !== lost && this.router.wasGateway(link));
+    const wasBehind = (/** @type {Link} */ hub) => hub.via !== undefined && !hasGateway && this.router.wasGateway(lost) && !this.redials(hub);
+    const reportDiscarded = this.handlers.cancel((hub) => hub === lost || wasBehind(hub), reason);
+    reportDiscarded();
+  }
+
+  /**
+   * Stops restoring a link.
+   * @param {Link} link
+   */
+  forget(link) {
+    this.dialler.forget(link);
+    this.router.forget(link);
+    this.#tidy(link);
+  }
+
+  /**
+   * Removes a link that has ended, and wakes those that wait for one to change.
+   * @param {Link} link
+   */
+  #tidy(link) {
+    const isOver = link.state === "dropped" && !this.keeps(link);
+    if (isOver && this.#links.get(link.app) === link) this.#links.delete(link.app);
+    const waiting = [...this.waiting];
+    this.waiting.clear();
+    for (const resolve of waiting) resolve();
+  }
+
+  /**
+   * Dials again whenever the app is lost.
+   * @param {import("../routing/dialler.js").Wish} wish
+   */
+  keep(wish) {
+    return this.dialler.keep(wish);
+  }
+
+  /**
+   * Opens a connection.
+   * @param {string} address
+   * @param {AbortSignal} signal Ends the attempt.
+   * @param {object} [security]
+   */
+  open(address, signal, security) {
+    return dial(address, signal, security);
+  }
+}

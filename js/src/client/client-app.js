@@ -1,0 +1,122 @@
+// @ts-check
+// The app behind a `Connection`: it has one link, which exists before the server has told its name.
+
+import { NO_HANDLERS, NO_ROUTER } from "./absent.js";
+import { Core } from "../app/core.js";
+import { RequestError } from "../base/error.js";
+import { Link } from "../link/link.js";
+
+/** @typedef {import("../../client.js").ConnectionState} ConnectionState */
+
+/** Stands for the server's app id until that is known. No app can have it. */
+const UNNAMED = "*";
+
+export class ClientApp extends Core {
+  /** Whether the first dial, or the first after a reauthentication, is under way. */
+  #isConnecting = true;
+
+  isAtMostOnce = true;
+  server = super.link(UNNAMED);
+  /** @type {Error | undefined} Why the latest dial failed, until the link is online. */
+  error;
+  /** @type {(() => void) | undefined} Called whenever `state` may have changed. */
+  onchange;
+
+  /** @param {import("../../nacp.js").Options} options */
+  constructor(options) {
+    super(undefined, options, () => ({ handlers: NO_HANDLERS, router: NO_ROUTER, Link }));
+  }
+
+  /** @returns {ConnectionState} */
+  get state() {
+    if (this.isClosed) return "closed";
+    if (this.server.state === "online") return "online";
+    if (this.server.barredBy === "unauthorized") return "unauthorized";
+    return this.#isConnecting ? "connecting" : "offline";
+  }
+
+  /**
+   * Dials until the app is closed. An error that no retry can fix closes it.
+   * @param {string} target
+   * @param {import("../../nacp.js").ConnectOptions["httpHeaders"]} [httpHeaders]
+   */
+  start(target, httpHeaders) {
+    this.connect(target, { forever: true, httpHeaders }).catch((error) => {
+      if (this.isClosed) return;
+      this.error = error;
+      this.warn({ name: "nacp:internal:register:error", reason: error.reason ?? "unreachable", error }, `cannot connect: ${error.message}`);
+      this.close();
+    });
+  }
+
+  /** Fails all requests instead of dialling, for an address that means nothing without a page. */
+  stayIdle() {
+    this.server.bar("no-origin");
+    this.server.giveUp("no-origin");
+  }
+
+  reauthenticate() {
+    if (this.isClosed || this.server.finalReason) return;
+    this.server.bar(undefined);
+    super.reauthenticate();
+    this.#isConnecting = true;
+    this.onchange?.();
+  }
+
+  close() {
+    const closed = super.close();
+    this.server.bar("terminated");
+    this.onchange?.();
+    return closed;
+  }
+
+  // The dialler and the link call the following methods.
+
+  /** @param {string} app */
+  link(app) {
+    this.links.delete(this.server.app);
+    this.server.app = app;
+    this.links.set(app, this.server);
+    return this.server;
+  }
+
+  keeps() {
+    return !this.isClosed;
+  }
+
+  waitsFor() {
+    return !this.isClosed;
+  }
+
+  connectionError() {
+    return this.error;
+  }
+
+  /** @param {Link} link */
+  changed(link) {
+    if (link.state === "online") [this.#isConnecting, this.error] = [false, undefined];
+    super.changed(link);
+    this.onchange?.();
+  }
+
+  /** @param {Error} error */
+  handleDialFailure(error) {
+    [this.#isConnecting, this.error] = [false, error];
+    if (error instanceof RequestError && error.reason === "unauthorized") {
+      this.server.bar("unauthorized");
+      this.server.drop("unauthorized");
+      // Keyed jobs wait for a change of the link, which may have been dropped already.
+      super.changed(this.server);
+    }
+    this.onchange?.();
+  }
+
+  /**
+   * A visitor who has not logged in is no cause for a line in the console.
+   * @param {import("../../nacp.js").Warning} warning
+   * @param {string} [text]
+   */
+  warn(warning, text) {
+    super.warn(warning, warning.reason === "unauthorized" ? undefined : text);
+  }
+}

@@ -1,0 +1,24 @@
+// @ts-check
+// The options by which a request sends and receives its values in the forms that JSON has.
+
+import { CONVERT } from "../link/link.js";
+import { toSendable } from "./values.js";
+
+/** @typedef {import("../../nacp.js").WatchOptions["headers"]} Headers */
+
+const READABLE = { "nacp-form": "readable" };
+
+/**
+ * @template {{ headers?: Headers, timeout?: number }} Options
+ * @param {Options} [options]
+ * @returns {Options}
+ */
+export function readable(options = /** @type {Options} */ ({})) {
+  if (typeof options !== "object" || options === null) throw new TypeError("the options of a request must be an object");
+  return { ...options, headers: withForm(options.headers), [CONVERT]: toSendable };
+}
+
+/** @param {Headers} headers A caller may still choose the form. */
+function withForm(headers) {
+  return typeof headers === "function" ? async () => ({ ...READABLE, ...(await headers()) }) : { ...READABLE, ...headers };
+}

@@ -1,0 +1,50 @@
+// @ts-check
+// Converts the values of a page as `JSON.stringify` would, except those that JSON would lose or reject.
+
+import { Tagged } from "../wire/cbor.js";
+import { PROTOCOL } from "../base/limits.js";
+import { checkSendable } from "../streams/source.js";
+
+/**
+ * Returns a copy in which a `Date` is ISO text. Bytes, a `bigint`, a `Map`, a `Set` and non-finite numbers are kept.
+ * @param {unknown} value
+ */
+export function toSendable(value) {
+  // The encoder rejects these, whereas JSON would send nothing.
+  if (typeof value === "function" || typeof value === "symbol") return value;
+  return convert(value, "", 0) ?? null;
+}
+
+/**
+ * Returns `undefined` for a value that JSON omits.
+ * @param {any} given
+ * @param {string} key The argument of `toJSON`.
+ * @param {number} depth
+ * @returns {unknown}
+ */
+function convert(given, key, depth) {
+  // A `Buffer` has a `toJSON`.
+  if (ArrayBuffer.isView(given) || given instanceof ArrayBuffer) return given;
+  const value = typeof given === "object" && typeof given?.toJSON === "function" ? given.toJSON(key) : given;
+  if (typeof value === "function" || typeof value === "symbol") return undefined;
+  // The encoder would send -0 as a float, which is not a valid integer.
+  if (value === 0) return 0;
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
+  if (value instanceof Number || value instanceof String || value instanceof Boolean) return value.valueOf();
+  if (depth > PROTOCOL.maxDepth) throw new RangeError("a value is nested too deeply, or is circular");
+  return convertContainer(value, depth + 1);
+}
+
+/**
+ * @param {object} container
+ * @param {number} depth
+ */
+function convertContainer(container, depth) {
+  const item = (/** @type {unknown} */ value, /** @type {unknown} */ key = "") => convert(value, String(key), depth) ?? null;
+  if (Array.isArray(container)) return Array.from(container, item);
+  if (container instanceof Set) return new Set(Array.from(container, item));
+  if (container instanceof Map) return new Map(Array.from(container, ([key, value]) => [item(key), item(value)]));
+  if (container instanceof Tagged) return new Tagged(container.tag, item(container.value));
+  checkSendable(container);
+  return Object.fromEntries(Object.entries(container).map(([key, value]) => [key, convert(value, key, depth)]));
+}
