@@ -63,6 +63,8 @@ pub(crate) struct Out {
     is_terminating: bool,
     pub(crate) reports_unsent: bool,
     pub(crate) reports_unstarted: bool,
+    /// Set by [`Node::enable_at_most_once`](crate::Node::enable_at_most_once).
+    pub(crate) sends_at_most_once: bool,
     /// The extension level that the node announces.
     pub(crate) wire: WireLevel,
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
@@ -103,6 +105,7 @@ impl Out {
             is_terminating: false,
             reports_unsent: false,
             reports_unstarted: false,
+            sends_at_most_once: false,
             wire: WireLevel::NOTICES,
             refuses_calls: false,
             arena: Arena::default(),

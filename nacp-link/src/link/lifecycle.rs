@@ -120,8 +120,15 @@ impl Link {
     /// Returns whether it kept its session; `None` if a foreign app must still be checked.
     pub(crate) fn identify(&mut self, info: PeerInfo, out: &mut Out) -> Option<bool> {
         self.rewind(None, out);
+        let has_sentinel_gap = self.cx.session.take_sentinel_gap();
         let continuity = self.cx.session.identify(info);
         match continuity {
+            Continuity::Unknown if has_sentinel_gap => {
+                // No check can show that this is the process which has received them.
+                let (spent, reason) = (self.outbound.drain_spent(), Undelivered::SessionLost);
+                self.calls.fail_all(&self.cx, spent, reason, out);
+                return None;
+            }
             Continuity::Unknown => return None,
             Continuity::New | Continuity::Kept => {}
             Continuity::Lost => {

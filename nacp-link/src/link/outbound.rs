@@ -22,6 +22,7 @@ pub(crate) use submission::{Acceptance, Submission};
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use hashbrown::HashSet;
 use nacp_proto::{Account, Body, MessageId, MessageType};
 use nacp_queue::{Caps, Load, Outbox, Part, Place, Rank};
 
@@ -214,19 +215,38 @@ impl Outbound {
 
     /// Removes what must not be replayed to an app that can no longer deduplicate it.
     pub(super) fn drain_unrepeatable(&mut self) -> Vec<Record> {
-        let mut records = self.outbox.drain_accepted();
+        let accepted = self.outbox.drain_accepted();
+        self.drain_spent_after(accepted)
+    }
+
+    /// Removes the at-most-once requests that have been transmitted, and their signals.
+    pub(super) fn drain_spent(&mut self) -> Vec<Record> {
+        self.drain_spent_after(Vec::new())
+    }
+
+    /// Appends them to `records`, which may already have some of the requests.
+    fn drain_spent_after(&mut self, mut records: Vec<Record>) -> Vec<Record> {
         records.extend(self.outbox.extract(|_, record| record.is_spent()));
+        let spent = records.iter().filter(|record| record.is_spent());
+        let spent: HashSet<_> = spent.map(|record| &record.id).collect();
+        let signals = self
+            .outbox
+            .extract(|_, record| signalled_request(record).is_some_and(|id| spent.contains(&id)));
+        drop(spent);
+        records.extend(signals);
         records
     }
 
     /// Removes the responses and notifies from before `epoch`, and the signals for lost calls.
     pub(super) fn drain_obsolete(&mut self, epoch: u32, lost: &[MessageId]) -> Vec<Record> {
         self.outbox.extract(|_, record| {
-            if record.message_type == MessageType::Signal {
-                let body = out::read(&record.encoded).map(|message| message.body);
-                return matches!(body, Some(Body::Signal { parent_id, .. }) if lost.contains(&parent_id));
+            if let Some(request) = signalled_request(record) {
+                return lost.contains(&request);
             }
-            let is_reply = matches!(record.message_type, MessageType::Response | MessageType::Notify);
+            let is_reply = matches!(
+                record.message_type,
+                MessageType::Response | MessageType::Notify
+            );
             is_reply && record.epoch != epoch
         })
     }
@@ -253,4 +273,15 @@ impl Outbound {
     pub(super) const fn replayed(&self) -> u64 {
         self.replayed
     }
+}
+
+/// Returns the request to which a record refers, if it is a signal.
+fn signalled_request(record: &Record) -> Option<MessageId> {
+    if record.message_type != MessageType::Signal {
+        return None;
+    }
+    let Body::Signal { parent_id, .. } = out::read(&record.encoded)?.body else {
+        return None;
+    };
+    Some(parent_id)
 }

@@ -41,6 +41,8 @@ pub(crate) struct Session {
     current: Option<Box<CurrentMessages>>,
     early: Option<Box<Early>>,
     sentinel: Sentinel,
+    /// Whether the sentinel's subscribe has failed since the app last identified itself, and left the link without one.
+    has_sentinel_gap: bool,
     legacy: Option<Box<LegacySession>>,
 }
 
@@ -73,6 +75,7 @@ impl Session {
             current: None,
             early: None,
             sentinel: Sentinel::default(),
+            has_sentinel_gap: false,
             legacy: None,
         }
     }

@@ -105,7 +105,13 @@ impl Node {
     ) -> Result<MessageId, Refused> {
         self.out.set_now(now);
         let link = self.route_as(login, &request.to, || request.to_body())?;
-        self.send(link, |link, out| link.request(request, token, out))
+        self.send(link, |link, out| {
+            let id = link.request(request, token, out)?;
+            if out.sends_at_most_once {
+                link.set_at_most_once(&id);
+            }
+            Ok(id)
+        })
     }
 
     /// Cancels a request or signal like a timeout, but without settling its token. Unknown ids are ignored.
@@ -144,6 +150,16 @@ impl Node {
         if let Some((_, link)) = self.links.find_mut(to) {
             link.set_at_most_once(id);
         }
+    }
+
+    /// Applies [`set_at_most_once`](Self::set_at_most_once) to every later [`request`](Self::request), so that none starts in
+    /// two processes that share an app id, as replicas behind a proxy do (specification, 11.3).
+    ///
+    /// A transmitted request is still replayed to the session that may have received it. At any other it settles as
+    /// [`Undelivered::SessionLost`] without [`Event::Unstarted`], since it may have run. Its queued signals fail with it. A
+    /// request that was never transmitted goes to the new session.
+    pub const fn enable_at_most_once(&mut self) {
+        self.out.sends_at_most_once = true;
     }
 
     /// Removes a request that was never submitted, without settling its token. Otherwise returns `false` and changes

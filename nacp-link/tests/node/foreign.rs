@@ -7,13 +7,13 @@ use nacp_test_support::link::{Hand, World, app, payload, quiet, secs};
 use crate::streams::ask;
 
 /// The last message of the node that asks for a sentinel, or whether one is still known.
-fn sentinel(world: &World, hand: &Hand) -> Option<MessageId> {
+pub(crate) fn sentinel(world: &World, hand: &Hand) -> Option<MessageId> {
     let said = world.crossings_since(0, hand.wire, 1 - hand.end);
     let asks = said.filter(|crossing| crossing.line.contains("subscribe nacp:sentinel"));
     asks.last().map(|crossing| crossing.message().id.clone())
 }
 
-fn answer(world: &mut World, hand: &Hand, parent_id: MessageId, why: Option<&str>) {
+pub(crate) fn answer(world: &mut World, hand: &Hand, parent_id: MessageId, why: Option<&str>) {
     let response = match why {
         None => Response::ok(parent_id, payload("fine")),
         Some(why) => Response::not_ok(parent_id, why),
@@ -38,7 +38,7 @@ fn start() -> (World, Hand, Token) {
 }
 
 /// The app returns; it ACKs everything but answers nothing.
-fn back(world: &mut World, before: &Hand) -> Hand {
+pub(crate) fn back(world: &mut World, before: &Hand) -> Hand {
     before.hang_up(world);
     world.run();
     let hand = world.hand(0, "a");

@@ -8,6 +8,7 @@
 
 mod abandoning;
 mod acks;
+mod at_most_once;
 mod backpressure;
 mod behind;
 mod callers;

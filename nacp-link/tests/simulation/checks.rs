@@ -73,6 +73,8 @@ pub(crate) struct Checks {
     pub(crate) failure: Option<String>,
     /// All is well again: every call must succeed.
     pub(crate) is_strict: bool,
+    /// No request may start in two lives. In one life, none ever starts twice, whatever its sessions.
+    pub(crate) is_at_most_once: bool,
 }
 
 impl Checks {
@@ -134,12 +136,15 @@ impl Checks {
         let is_repeat = sent.handled.contains(&by);
         let is_answered = matches!(sent.kind, Kind::Request { .. })
             && sent.outcome.as_ref().is_some_and(|outcome| outcome == "ok");
+        let is_second_start = matches!(sent.kind, Kind::Request { .. }) && !sent.handled.is_empty();
         sent.handled.push(by);
         let latest = self.latest.entry((sent.life, by)).or_default();
         let is_late = *latest > number;
         *latest = number.max(*latest);
         if is_repeat {
             self.fail("handled twice", &text);
+        } else if is_second_start && self.is_at_most_once {
+            self.fail("an at-most-once request starts twice", &text);
         } else if is_answered {
             self.fail("handled again after its answer", &text);
         } else if is_late {

@@ -229,6 +229,11 @@ impl Plan {
         self.seed % 5 == 2
     }
 
+    /// Whether every node sends its requests at most once.
+    pub(crate) const fn is_at_most_once(&self) -> bool {
+        matches!(self.seed % 11, 7 | 8)
+    }
+
     /// From here on nothing breaks any more.
     pub(crate) fn healed(&self) -> Duration {
         let is_poison = |(_, step): &(Duration, Step)| matches!(step, Step::Poison { .. });

@@ -424,6 +424,10 @@ impl Run {
         if self.plan.has_terms() {
             self.world.node(host).enable_terms();
         }
+        if self.plan.is_at_most_once() {
+            self.world.node(host).enable_at_most_once();
+            self.checks.is_at_most_once = true;
+        }
         // Any restart may be an upgrade or a rollback.
         let is_older = self.plan.has_older && self.random(host, 4).is_zero();
         self.world.sites[host].is_older = is_older;

@@ -109,15 +109,24 @@ impl Session {
     pub(crate) fn reset_sentinel(&mut self) {
         self.sentinel = match std::mem::take(&mut self.sentinel) {
             Sentinel::None => Sentinel::None,
-            Sentinel::Subscribing(renewal) => {
-                renewal.previous.map_or(Sentinel::None, Sentinel::Held)
-            }
+            Sentinel::Subscribing(renewal) => self.fall_back(renewal.previous),
             Sentinel::Held(id) | Sentinel::Due(id) => Sentinel::Held(id),
             Sentinel::Checking(mut check) | Sentinel::Verifying(mut check) => {
                 check.deadline = None;
                 Sentinel::Checking(check)
             }
         };
+    }
+
+    /// Returns the state after a subscribe that has failed.
+    fn fall_back(&mut self, previous: Option<MessageId>) -> Sentinel {
+        self.has_sentinel_gap |= previous.is_none();
+        previous.map_or(Sentinel::None, Sentinel::Held)
+    }
+
+    /// Returns whether messages may have reached a process that held no sentinel, so that its restart would go unnoticed.
+    pub(crate) fn take_sentinel_gap(&mut self) -> bool {
+        std::mem::take(&mut self.has_sentinel_gap)
     }
 
     /// Returns whether the sentinel has a message to send.
@@ -168,7 +177,7 @@ impl Session {
         if let Sentinel::Subscribing(renewal) = &mut self.sentinel {
             let id = renewal.id.clone();
             self.sentinel = match (renewal.previous.take(), is_ok) {
-                (previous, false) => previous.map_or(Sentinel::None, Sentinel::Held),
+                (previous, false) => self.fall_back(previous),
                 (Some(previous), true) => {
                     Sentinel::Verifying(Check::new(app, previous, Some(id), out))
                 }
