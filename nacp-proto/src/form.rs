@@ -49,6 +49,10 @@ use crate::{Headers, Payload, PayloadError};
 /// - A whole payload decodes as a `serde_json::Value` only if it is JSON.
 /// - A struct does not decode from an array, nor a standard byte type from a string.
 /// - A hand-written `Serialize` must declare exact lengths, and not repeat a key.
+///
+/// If all of that fails, up to 36 more passes present what JavaScript sends as its JSON would arrive: an integer as the nearest
+/// float, `-0` as 0, a key as the float that it spells, and a `Date` as its ISO 8601 text. A type that takes such an item as it is
+/// keeps that value. A `Date` fails if one tagged, untagged or flattened type reads dates both as `EpochMillis` and as text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Form {

@@ -60,9 +60,9 @@ const SETTING: &str = "`Builder::form(Form::Readable)`";
 ///   number on both sides. Beyond ±(2^53 - 1), where floats are inexact, they remain integers and
 ///   arrive as `BigInt`.
 /// - It sends a float without a fraction as an integer, so `2.0` arrives as `2`.
-/// - [`decode`](Self::decode) therefore converts between integers and floats whenever that is exact
-///   in JavaScript. For a type that accepts any value, a float that represents a wide integer
-///   decodes as the integer.
+/// - [`decode`](Self::decode) therefore reads a whole float up to ±(2^53 - 1) as an integer, and an
+///   integer as the nearest float. For a type that accepts any value, a float that represents a
+///   wide integer decodes as the integer.
 /// - It sends a top-level `null` or `undefined` as an empty map. `decode` reads an empty map as
 ///   `()` or `None` if the requested type does not accept a map.
 /// - It cannot read indefinite-length strings, unassigned simple values, or map keys that are byte
@@ -290,7 +290,8 @@ impl Payload {
     /// Deserializes the payload from either [`Form`](crate::Form).
     ///
     /// Byte strings decode with or without tag 64, which the reference implementation adds.
-    /// JavaScript typed arrays decode as sequences of numbers, and dates as [`EpochMillis`]. Other
+    /// JavaScript typed arrays decode as sequences of numbers. A date decodes as [`EpochMillis`], or
+    /// as its ISO 8601 text for a type that takes only a string, such as chrono's `DateTime`. Other
     /// tags are ignored unless the type requests them. For duplicate map keys the last value wins;
     /// above 64 KiB, duplicate struct fields are an error. See [`Payload`] for numbers and empty
     /// maps.

@@ -3,7 +3,9 @@
 mod access;
 mod adaptations;
 mod buffered;
+mod coercion;
 mod error;
+mod iso_date;
 mod items;
 mod number;
 mod passes;

@@ -95,10 +95,8 @@ fn t_04_a_narrower_type_gets_an_error_and_no_cut_value() {
     let wide = payload("1b002386f2162b9371");
     assert_eq!(wide.decode::<u32>(), Err(TooWide));
     assert_eq!(wide.decode::<i32>(), Err(TooWide));
-    assert_eq!(wide.decode::<f64>(), Err(TooWide), "above 2^53 and odd");
     let widest = payload("1bffffffffffffffff");
     assert_eq!(widest.decode::<i64>(), Err(TooWide));
-    assert_eq!(widest.decode::<f64>(), Err(TooWide));
     let lowest = payload("3bffffffffffffffff");
     assert_eq!(lowest.decode::<i64>(), Err(TooWide));
     assert!(lowest.decode::<u64>().is_err());
@@ -112,11 +110,6 @@ fn t_04_a_narrower_type_gets_an_error_and_no_cut_value() {
     assert_eq!(payload("3880").decode::<i8>(), Err(TooWide));
     assert_eq!(payload("387f").decode::<i8>(), Ok(-128));
     assert!(payload("20").decode::<u8>().is_err());
-    assert_eq!(
-        payload("1a01000001").decode::<f32>(),
-        Err(TooWide),
-        "2^24 + 1"
-    );
     assert_eq!(
         payload("fb7e37e43c8800759c").decode::<f32>(),
         Err(TooWide),
@@ -262,6 +255,16 @@ fn an_integer_of_javascript_reads_into_a_float() {
     assert_eq!(
         payload("830102fb3ff8000000000000").decode::<Vec<f64>>(),
         Ok(vec![1.0, 2.0, 1.5])
+    );
+    // These have more digits than their float, and are rounded as a fraction is.
+    assert_eq!(payload("1a01000001").decode::<f32>(), Ok(16_777_216.0));
+    assert_eq!(
+        payload("1b002386f2162b9371").decode::<f64>(),
+        Ok(9_999_998_497_035_120.0)
+    );
+    assert_eq!(
+        payload("1bffffffffffffffff").decode::<f64>(),
+        Ok(18_446_744_073_709_551_616.0)
     );
 }
 

@@ -7,4 +7,6 @@ macro_rules! data {
 }
 
 mod differential;
+mod javascript;
+mod pages;
 mod paths;

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use serde::de::Expected;
 
 use super::buffered::is_buffer;
+use super::coercion::Coercion;
 use super::refusal::{self, Found, Refusal};
 use super::scalar::Scalar;
 use super::translation::{Key, Translation};
@@ -38,6 +39,9 @@ pub(super) struct Adaptations {
     unquoted_keys: BTreeSet<usize>,
     /// Whether wide integers go to `visit_i64` whatever their sign, as they did up to 0.2.3.
     is_signed: bool,
+    pub(super) coercion: Option<Coercion>,
+    /// Whether a visitor that asks for any value has been given a date's text.
+    pub(super) has_spelled_date: Cell<bool>,
     has_listed: Cell<bool>,
     has_quoted: Cell<bool>,
     /// The offset behind the head of the latest item whose type has asked which form it reads.
@@ -45,6 +49,13 @@ pub(super) struct Adaptations {
 }
 
 impl Adaptations {
+    pub(super) fn new(coercion: Option<Coercion>) -> Self {
+        Self {
+            coercion,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn signed() -> Self {
         Self {
             is_signed: true,
@@ -127,7 +138,7 @@ impl Adaptations {
             Found::Sequence => {
                 self.has_listed.get() && !self.refuses(expected, |it| *it == Found::Bytes)
             }
-            Found::Quoted(_) => self.has_quoted.get() && !self.refuses(expected, Found::is_scalar),
+            Found::Quoted(_) => self.has_quoted.get() && !self.refuses_scalars(expected),
             Found::Scalar | Found::WideInteger { .. } => {
                 !self.unquoted_keys.is_empty()
                     && !self.refuses(expected, |it| matches!(it, Found::Quoted(_)))
@@ -142,6 +153,10 @@ impl Adaptations {
         self.refusals
             .iter()
             .any(|it| is_kind(&it.found) && it.expected == visitor)
+    }
+
+    pub(super) fn refuses_scalars(&self, visitor: &str) -> bool {
+        self.refuses(visitor, Found::is_scalar)
     }
 
     fn refuses_wide(&self, visitor: &str) -> bool {
@@ -194,7 +209,7 @@ impl<'de> Reader<'de> {
             return self.take(unquoted).map(Key::Scalar);
         }
         let quotes = is_buffer && known.quotes_keys;
-        if !quotes && !known.refuses(visitor, Found::is_scalar) {
+        if !quotes && !known.refuses_scalars(visitor) {
             return None;
         }
         let key = self.take(items::scalar_as_text)?;
@@ -243,7 +258,10 @@ impl<'de> Reader<'de> {
     }
 
     /// Consumes what `read` reads, unless that returns `None`.
-    fn take<T>(&mut self, read: impl FnOnce(&mut Scanner<'de>) -> Option<T>) -> Option<T> {
+    pub(super) fn take<T>(
+        &mut self,
+        read: impl FnOnce(&mut Scanner<'de>) -> Option<T>,
+    ) -> Option<T> {
         let mut ahead = self.scanner.clone();
         let value = read(&mut ahead)?;
         self.scanner = ahead;

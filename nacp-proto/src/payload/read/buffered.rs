@@ -27,13 +27,16 @@ impl<'de> Reader<'de> {
     pub(super) fn translate(&mut self, visitor: &dyn Expected) -> Option<Translation<'de>> {
         let mut description = String::with_capacity(64);
         write!(description, "{visitor}").ok()?;
-        if description == BUFFER {
-            self.has_buffered = true;
-            if self.pass == Pass::Translating
-                && let Some(readable) = self.readable_form()
-            {
-                return Some(readable);
-            }
+        let is_buffered_value = description == BUFFER;
+        self.has_buffered |= is_buffered_value;
+        if let Some(coerced) = self.coerce_any(&description, is_buffered_value) {
+            return Some(coerced);
+        }
+        if is_buffered_value
+            && self.pass == Pass::Translating
+            && let Some(readable) = self.readable_form()
+        {
+            return Some(readable);
         }
         self.adaptations?;
         self.adapt_any(&description)
@@ -60,7 +63,7 @@ impl<'de> Reader<'de> {
     }
 
     /// Consumes the next item if it is a `T` in the binary form.
-    fn try_binary<T: DeserializeOwned>(&mut self) -> Option<T> {
+    pub(super) fn try_binary<T: DeserializeOwned>(&mut self) -> Option<T> {
         let mut ahead = Self::new(self.scanner.clone(), Pass::Binary);
         let value = T::deserialize(&mut ahead).ok()?;
         self.scanner = ahead.scanner;

@@ -3,7 +3,7 @@ use std::fmt::{self, Write};
 
 use serde::de::{self, Unexpected};
 
-use super::refusal;
+use super::{coercion, refusal};
 use crate::scan::{Head, Major, ScanError};
 
 /// An error from deserializing a payload.
@@ -16,7 +16,7 @@ pub enum PayloadReadError {
         /// The path of the value unless it is the whole payload, what was found, and what was expected.
         message: Box<str>,
     },
-    /// The requested type cannot represent a number exactly.
+    /// A number is outside the range of the requested type, or is a float too large to stand for one integer.
     #[error("the number does not fit the requested type")]
     TooWide,
     /// A string is not valid UTF-8.
@@ -76,6 +76,7 @@ pub(super) fn refused() -> Refused {
 /// Observes each error message as it is created.
 fn observe(message: &str) {
     refusal::observe(message);
+    coercion::observe(message);
     let mut counts = refused();
     let expected = message.strip_prefix("invalid type: map, expected ");
     if matches!(expected, Some("IP address" | "socket address")) {

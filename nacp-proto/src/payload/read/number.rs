@@ -143,6 +143,24 @@ impl Number {
         }
     }
 
+    pub(super) fn nearest_f64(self) -> Option<f64> {
+        match self {
+            Self::Float(float) => Some(float),
+            Self::Positive(value) => Some(value as f64),
+            Self::Negative(value) => Some(-(value.checked_add(1)? as f64)),
+        }
+    }
+
+    /// Rounds once, which a detour through `f64` would not. Returns `None` beyond the range of `f32`.
+    pub(super) fn nearest_f32(self) -> Option<f32> {
+        let single = match self {
+            Self::Float(float) => float as f32,
+            Self::Positive(value) => value as f32,
+            Self::Negative(value) => -(value.checked_add(1)? as f32),
+        };
+        single.is_finite().then_some(single)
+    }
+
     /// Shows the number in the narrowest of serde's forms.
     pub(super) fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self {

@@ -1,6 +1,7 @@
 //! The passes that follow the binary one. They share the type's one `Deserialize` instance, and are not generic themselves.
 
 use super::adaptations::{Adaptations, PRIMITIVES};
+use super::coercion::{self, Coercion};
 use super::error::{Refused, refused};
 use super::path::{self, Position};
 use super::{Pass, PayloadReadError, Reader, Result, refusal, remedy};
@@ -32,6 +33,7 @@ pub(in crate::payload) enum Method {
 }
 
 /// How a pass failed.
+#[derive(Clone)]
 pub(super) struct Failure {
     error: PayloadReadError,
     position: Position,
@@ -54,8 +56,17 @@ impl Failure {
     fn is_final(&self) -> bool {
         let message = self.error.message().unwrap_or_default();
         let expected = message.rsplit_once(", expected ").unwrap_or_default().1;
-        !self.has_buffered
-            && (message.starts_with("missing field") || PRIMITIVES.contains(&expected))
+        self.lacks_field() || (!self.has_buffered && PRIMITIVES.contains(&expected))
+    }
+
+    fn lacks_field(&self) -> bool {
+        let message = self.error.message().unwrap_or_default();
+        !self.has_buffered && message.starts_with("missing field")
+    }
+
+    fn refuses_scalar(&self) -> bool {
+        let refusal = self.error.message().and_then(refusal::Refusal::parse);
+        refusal.is_some_and(|it| it.found.is_scalar())
     }
 
     fn into_error(self, cbor: &[u8], method: Method) -> PayloadReadError {
@@ -83,9 +94,8 @@ pub(super) fn recover(
     let before = refused();
     let is_read = other_forms(cbor, &mut failure, target)
         || (method != Method::ToValue && repaired(cbor, target))
-        || (!failure.is_final()
-            && (adapted(cbor, Pass::Translating, &mut failure, target)
-                || adapted(cbor, Pass::Readable, &mut failure, target)));
+        || (!failure.is_final() && adapted_forms(cbor, None, &mut failure, target))
+        || (method != Method::ToValue && coerced(cbor, &mut failure, target));
     if !is_read {
         return Err(failure.into_error(cbor, method));
     }
@@ -166,9 +176,39 @@ fn is_empty_map(cbor: &[u8]) -> bool {
         .is_ok_and(|head| head.is(Major::Map) && scanner.more(head, 0) == Ok(false))
 }
 
+/// Reads with [coercions](coercion). Dates in serde's buffer are text, unless a visitor there wants their milliseconds.
+fn coerced(cbor: &[u8], furthest: &mut Failure, target: &mut dyn Target) -> bool {
+    if furthest.lacks_field() || !coercion::applies_to(cbor) {
+        return false;
+    }
+    let (before, mut as_text) = (coercion::millis_wanted(), furthest.clone());
+    let is_read = adapted_forms(cbor, Some(Coercion::DatesAsText), &mut as_text, target);
+    if coercion::millis_wanted() != before {
+        return adapted_forms(cbor, Some(Coercion::DatesAsMillis), furthest, target);
+    }
+    *furthest = as_text;
+    is_read
+}
+
+fn adapted_forms(
+    cbor: &[u8],
+    coercion: Option<Coercion>,
+    furthest: &mut Failure,
+    target: &mut dyn Target,
+) -> bool {
+    [Pass::Translating, Pass::Readable]
+        .into_iter()
+        .any(|pass| adapted(cbor, pass, Adaptations::new(coercion), furthest, target))
+}
+
 /// Repeats a pass for as long as the type's refusals suggest a new adaptation.
-fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, target: &mut dyn Target) -> bool {
-    let mut adaptations = Adaptations::default();
+fn adapted(
+    cbor: &[u8],
+    pass: Pass,
+    mut adaptations: Adaptations,
+    furthest: &mut Failure,
+    target: &mut dyn Target,
+) -> bool {
     let mut has_tried_signed = false;
     for _ in 0..MAX_ADAPTED {
         let (outcome, refusals) = refusal::record(|| run(cbor, pass, Some(&adaptations), target));
@@ -183,7 +223,8 @@ fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, target: &mut dyn Tar
             }
         }
         // All errors of one buffer have the same position, so there a later one is taken as progress.
-        let is_progress = adaptations.changes_buffer() && !has_harmed;
+        let has_cured_date = adaptations.has_spelled_date.get() && furthest.refuses_scalar();
+        let is_progress = (adaptations.changes_buffer() || has_cured_date) && !has_harmed;
         let has_learned = adaptations.learn(cbor, &later.error, later.has_buffered, refusals);
         if later.position.at > furthest.position.at
             || (later.position.at == furthest.position.at && is_progress)

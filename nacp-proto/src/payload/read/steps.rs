@@ -95,18 +95,29 @@ impl<'de> Reader<'de> {
             Some(float) => Number::Float(float),
             None if head.is(Major::Unsigned) => Number::Positive(head.argument.into()),
             None if head.is(Major::Negative) => Number::negative(head.argument),
-            None => return self.number(expected),
+            None => return self.other_float(expected),
         };
         self.scanner = ahead;
         Ok(number)
     }
 
+    fn other_float(&mut self, expected: &dyn Expected) -> Result<Number> {
+        self.coerce_float_key()
+            .map_or_else(|| self.number(expected), Ok)
+    }
+
     pub(super) fn f32(&mut self, expected: &dyn Expected) -> Result<f32> {
-        self.float(expected)?.f32()
+        let number = self.float(expected)?;
+        number
+            .f32()
+            .or_else(|_| self.coerce_float(number, Number::nearest_f32))
     }
 
     pub(super) fn f64(&mut self, expected: &dyn Expected) -> Result<f64> {
-        self.float(expected)?.f64()
+        let number = self.float(expected)?;
+        number
+            .f64()
+            .or_else(|_| self.coerce_float(number, Number::nearest_f64))
     }
 
     pub(super) fn signed<T: TryFrom<i128> + FromStr>(
@@ -133,9 +144,9 @@ impl<'de> Reader<'de> {
     /// Reads a string that is not short.
     pub(super) fn other_text(&mut self, expected: &dyn Expected) -> Result<Cow<'de, str>> {
         if self.adaptations.is_some()
-            && let Some(key) = self.adapt_text()
+            && let Some(text) = self.adapt_text().or_else(|| self.coerce_text())
         {
-            return Ok(Cow::Owned(key));
+            return Ok(Cow::Owned(text));
         }
         let head = self.head()?;
         if head.is(Major::Text) {
