@@ -2,6 +2,7 @@
 
 import { NApp } from "nacp";
 import * as nacp from "nacp/client";
+import { useConnectionState, useStream, useWatch } from "nacp/react";
 
 interface Token { word: string }
 type ChatError = { type: "TooLong"; limit: number } | { type: "Anonymous" };
@@ -81,3 +82,28 @@ chat.reply({ count: 1 }, { key: "today" });
 chat.list.isError(undefined);
 // @ts-expect-error A connection has no hub queries.
 connection.queues();
+
+has<nacp.ConnectionState>()(useConnectionState(connection));
+const room = useWatch(() => (signal.aborted ? undefined : chat.room()), []);
+has<string[] | undefined>()(room.value);
+has<Error | undefined>()(room.error);
+const reply = useStream(() => chat.reply({ count: 1 }), []);
+has<readonly Token[]>()(reply.items);
+if (chat.reply.isError(reply.error)) has<ChatError>()(reply.error.value);
+const summary = useStream(() => (signal.aborted ? undefined : chat.summarize({ count: 1 })), []);
+has<readonly Token[]>()(summary.items);
+has<string | undefined>()(summary.result);
+has<number | undefined>()(useStream(() => connection.stream("a") as nacp.StreamJob<Token, number>, []).result);
+has<string>()(useStream(() => connection.subscribe("clock:*"), []).items[0].name);
+const numbers = useStream(async function* () { yield 1 as number; }, []);
+has<readonly number[]>()(numbers.items);
+has<undefined>()(numbers.result);
+
+// @ts-expect-error The dependencies are required.
+useWatch(() => chat.room());
+// @ts-expect-error The hook opens the watch itself.
+useWatch(chat.room(), []);
+// @ts-expect-error A download is not a watch.
+useWatch(() => chat.reply({ count: 1 }), []);
+// @ts-expect-error A call is not a stream.
+useStream(() => chat.post({ text: "hi" }), []);

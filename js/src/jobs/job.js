@@ -4,6 +4,7 @@ import { onAbort } from "./abandon.js";
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";
 import { ABORTED, EXPIRED, RequestError, isUnavailable } from "../base/error.js";
+import { LEAVE } from "./leave.js";
 import { PartCounter } from "./parts.js";
 import { explainRefusal, unsupported } from "./scheduling.js";
 import { MAY_COME_BACK, Signals } from "./signals.js";
@@ -312,6 +313,12 @@ export class Job extends Stream {
     this.discard();
     this.#rejectResponse(new RequestError("detached"));
     this.#abandonIfUnwanted();
+  }
+
+  /** The property `key` cannot tell the two cases apart, because a job without a key has a derived one. */
+  [LEAVE]() {
+    if (this.#options.key) this.detach();
+    else if (!this.hasEnded) this.#cancel(new RequestError("detached"));
   }
 
   /** Its loop was left: the worker does not wait any more for parts of its result to be read. */

@@ -4,6 +4,7 @@
 import { encode } from "../wire/cbor.js";
 import { RequestError, StreamError, unsupportedStreams } from "../base/error.js";
 import { Job } from "./job.js";
+import { LEAVE } from "./leave.js";
 import { Reader } from "../streams/reader.js";
 import { isUnknownRequest } from "./scheduling.js";
 import { END, OPEN, RESET } from "../wire/segment.js";
@@ -32,6 +33,7 @@ export class StreamJob {
   #failure;
   #hasSourceFailed = false;
   #hasEnded = false;
+  #hasLeft = false;
   /** Whether the application will learn of a refusal, or has no use for the job. */
   #isObserved = false;
   /** @type {((state: unknown) => void) | undefined} */
@@ -112,6 +114,12 @@ export class StreamJob {
     return this.#output;
   }
 
+  /** Unlike `abort` or leaving the loop, this also withdraws a request that has not been transmitted. */
+  [LEAVE]() {
+    this.#hasLeft = true;
+    this.#job[LEAVE]();
+  }
+
   // A watch uses the following two members.
 
   /** Whether the streams are open and not paused. A lost session shows here before the output reports it. */
@@ -167,7 +175,7 @@ export class StreamJob {
   /** @param {any} cause */
   #handleError(cause) {
     const { id, hasStarted, failure } = this.#pair;
-    const isCancelled = this.#signal?.aborted && cause === this.#signal.reason;
+    const isCancelled = this.#hasLeft || (this.#signal?.aborted && cause === this.#signal.reason);
     const error = hasStarted || isCancelled ? cause : this.#explain(cause);
     this.#failure ??= { error };
     // A job that has not started is cancelled in reply to its first segment.
