@@ -7,7 +7,7 @@ import { frames } from "../src/wire/frames.js";
 import { tagOf, unqueuedId } from "../src/wire/ids.js";
 import { native } from "./apps.js";
 import { introductions, setUp } from "./relayed.js";
-import { RECEIPT, ack, ofType, range, requestsTo, scenario, virtualTime, watch } from "./scenario.js";
+import { RECEIPT, ack, ofType, range, request, requestsTo, scenario, virtualTime, watch } from "./scenario.js";
 
 const NATIVE = native("1", { wire: 2 });
 const QUIET = { heartbeatInterval: 1e9 };
@@ -188,6 +188,25 @@ test("4.8.4: the messages of the apps behind a gateway defer the timeout of the 
   const { wire, run } = timed({ ...world, link: world.app.links.get("gateway") });
   store({ wire, link: world.app.links.get("gateway") });
   assert.equal(await run(60, (second) => second <= 45 && talk(wire)), 55);
+});
+
+test("9.2.1: a repeated introduction causes no replay, unlike a new one", async (t) => {
+  const world = await relayed(t);
+  const introduce = async (keys) => {
+    const id = request(world.wire, "NApp.introduce", { ...NATIVE, ...keys });
+    await world.advance(0);
+    return [ofType(world.wire, "response").filter(({ meta }) => meta.parentId === id).length, requestsTo(world.wire, "store").length];
+  };
+  assert.deepEqual(await introduce({ repeats: true }), [1, 0]);
+  store(world);
+  assert.deepEqual([await introduce({ repeats: true }), await introduce({})], [[0, 1], [1, 2]]);
+});
+
+test("9.2.1: only the retry of an unanswered introduction is marked as a repeat", async (t) => {
+  const { app, wire, advance } = await setUp(t, QUIET);
+  watch(app.reach("peer"));
+  await advance(1000);
+  assert.deepEqual(introductions(wire).map(({ payload }) => payload.repeats), [undefined, true]);
 });
 
 test("4.8.5: the messages of the gateway and of another app behind it excuse nobody", async (t) => {

@@ -86,6 +86,11 @@ export class Outbox {
     return this.#waiting.size + (this.#overtaking?.waiting ?? 0) + this.#out.size;
   }
 
+  /** Whether the ACK timeout of any message is running. */
+  get awaitsAck() {
+    return this.#out.size > 0;
+  }
+
   /** The ids of the peer's requests and subscriptions that queued messages belong to. */
   get served() {
     return Array.from(this.#records.values(), ({ serves }) => serves).filter(Boolean);

@@ -120,6 +120,10 @@ export class Link {
     return this.#sender.outbox.pending;
   }
 
+  get awaitsAck() {
+    return this.#sender.outbox.awaitsAck;
+  }
+
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
   async request(name, given = {}, { timeout, headers, signal, [LOGIN]: login = this.currentLogin, [CONVERT]: convert } = {}) {
     try {

@@ -283,6 +283,8 @@ export class Router {
     const kept = isWithin(payload, MAX_INTRODUCTION_BYTES) ? payload : {};
     const accept = () => this.#accept(uplink, { id, from, t, payload: kept }, peer);
     const link = this.#napp.links.get(from);
+    // The retry has probably crossed our response, and a replay would send everything twice. If not, the ACK timeout recovers.
+    if (payload.repeats === true && link?.channel?.gateway === uplink.gateway && link.knows(peer) && link.awaitsAck) return;
     const isExpected = link && !this.#needsAdmission(link) && (this.wants(link) || this.#introductions.get(link)?.isUnanswered);
     if (!this.#napp.admit || isExpected) return accept();
     this.#askPolicy(uplink, from, "introduction", (reason) => (reason ? refuse(reason) : accept()));
@@ -502,15 +504,18 @@ export class Router {
    * Sends an introduction through `preferred`, or else through the next gateway, and schedules a retry.
    * @param {Link} link
    * @param {Uplink} [preferred]
+   * @param {{ isRetry?: boolean }} [options]
    */
-  #introduce(link, preferred) {
+  #introduce(link, preferred, { isRetry = false } = {}) {
     const introduction = this.#introductionOf(link);
     introduction.schedule(() => this.#retry(link, introduction), introduction.nextDelay(link.state === "dropped" && link.isForever));
     const uplinks = [...this.#uplinks.values()];
     const next = uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
     const uplink = preferred ?? uplinks.find((other) => other === introduction.retryBy) ?? next;
     if (!uplink) return;
-    const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#announcement(link, uplink));
+    const repeats = isRetry && introduction.isUnanswered && introduction.uplink === uplink;
+    const session = { ...this.#napp.session(link), ...(repeats && { repeats }) };
+    const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#announcement(link, uplink, session));
     message.id = unqueuedId(message.id);
     introduction.sent(message.id, uplink);
     // The app ignores an introduction that is dated before another, and the wall clock can be set back.
@@ -522,9 +527,9 @@ export class Router {
    * An introduction that may resume a session describes the outbox, since the app then asks for no response of ours.
    * @param {Link} link
    * @param {Uplink} uplink
+   * @param {object} session
    */
-  #announcement(link, uplink) {
-    const session = this.#napp.session(link);
+  #announcement(link, uplink, session) {
     if (link.state === "dropped" || !link.isNative) return session;
     return link.describeRequests(session, Math.min(MAX_INTRODUCTION_BYTES, link.maxMessageBytes, uplink.gateway.maxMessageBytes));
   }
@@ -538,7 +543,7 @@ export class Router {
     const hasExpired = link.state === "dropped" && performance.now() - introduction.startedAt >= this.#napp.options.grace;
     if (hasExpired && !this.wants(link)) return this.#abandon(link, "no-route");
     if (introduction.isUnanswered) introduction.uplink?.gateway.probe();
-    this.#introduce(link);
+    this.#introduce(link, undefined, { isRetry: true });
   }
 
   /** @param {Link} link */

@@ -91,6 +91,11 @@ impl Outbound {
         Some(self.outbox.next_deadline()?).max(self.signal_deadline(cx))
     }
 
+    /// Returns whether the ACK timeout of any record is running.
+    pub(crate) fn awaits_ack(&self) -> bool {
+        self.outbox.next_deadline().is_some()
+    }
+
     /// Returns the record whose ACK timeout has expired, and when it was submitted.
     pub(super) fn overdue(&self, cx: &Context, now: Instant) -> Option<(Place, Instant)> {
         let (place, record) = self.outbox.due(now)?;

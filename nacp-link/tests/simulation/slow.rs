@@ -13,7 +13,7 @@ const FULL_SEEDS: u64 = 60;
 /// The longest queue of one direction, in seconds. An ACK can wait in both, and within twelve timeouts.
 const MAX_QUEUE: u64 = 50;
 
-/// The links are online by then, and the traffic begins.
+/// The links are online by then, and the bursts begin.
 const START: Duration = Duration::from_secs(5);
 
 const NAMES: [&str; 3] = ["a", "b", "g"];
@@ -26,8 +26,6 @@ struct Path {
     calls: Vec<(usize, Token)>,
     /// The events that each app has emitted.
     emitted: [usize; 2],
-    /// With a round trip of over a second, an introduction is repeated, and the app cannot tell that its response was not lost.
-    replayed_at_start: u64,
 }
 
 fn replayed(world: &mut World) -> u64 {
@@ -68,13 +66,18 @@ impl Path {
             world.sites[site].serve = Serve::Echo;
             world.subscribe(site, NAMES[1 - site], "news");
         }
+        // These are unacknowledged when an introduction is repeated, which happens at a round trip of over a second.
+        let mut calls = Vec::new();
+        while world.at() < START / 2 {
+            calls.extend([0, 1].map(|from| (from, world.request(from, NAMES[1 - from], "early"))));
+            world.advance(ms(250));
+        }
         world.advance_to(START);
         Self {
-            replayed_at_start: replayed(&mut world),
             world,
             dice,
             slowest: u64::MAX,
-            calls: Vec::new(),
+            calls,
             emitted: [0; 2],
         }
     }
@@ -143,10 +146,17 @@ impl Path {
         })
     }
 
-    fn check(&mut self) {
-        if self.has_reached_the_bound() {
-            return;
+    fn check_arrivals(&self) {
+        for (site, token) in &self.calls {
+            let outcome = self.world.outcome(*site, *token);
+            assert!(
+                outcome == "delivered" || outcome.starts_with("ok "),
+                "every message arrives: {outcome}"
+            );
         }
+    }
+
+    fn check_stays_online(&mut self) {
         for site in 0..2 {
             let changes = self.world.changes(site, NAMES[1 - site]);
             assert!(changes.len() == 1, "a slow link stays online: {changes:?}");
@@ -171,21 +181,12 @@ impl Path {
                 MessageReport::AckError,
                 MessageReport::ResponseError,
             ] {
-                let mut warnings = self.world.reported(site, kind);
-                // The second ACK of a replay at the start has no consumer.
-                warnings.retain(|(at, _)| self.replayed_at_start == 0 || *at >= START.as_millis());
+                let warnings = self.world.reported(site, kind);
                 assert_eq!(warnings, [], "a slow link causes no warning: {kind:?}");
             }
         }
-        let replayed = replayed(&mut self.world) - self.replayed_at_start;
+        let replayed = replayed(&mut self.world);
         assert_eq!(replayed, 0, "a path without faults causes no replay");
-        for (site, token) in &self.calls {
-            let outcome = self.world.outcome(*site, *token);
-            assert!(
-                outcome == "delivered" || outcome.starts_with("ok "),
-                "every message arrives: {outcome}"
-            );
-        }
     }
 }
 
@@ -222,8 +223,23 @@ fn the_paths_are_slow_enough_to_fail_under_the_original_rule() {
 #[test]
 fn every_seed_stays_online_on_a_slow_path() {
     let mut sweep = Sweep::new(FULL_SEEDS, &[25, 68, 7515]);
+    let (mut total, mut bounded) = (0, 0);
     for seed in sweep.seeds() {
-        sweep.run(seed, || run(seed, OverflowPolicy::default()).check());
+        total += 1;
+        sweep.run(seed, || {
+            let mut path = run(seed, OverflowPolicy::default());
+            path.check_arrivals();
+            if path.has_reached_the_bound() {
+                bounded += 1;
+            } else {
+                path.check_stays_online();
+            }
+        });
     }
     sweep.assert_passed();
+    // Otherwise an ACK that is never sent could pass for one that waits in a queue.
+    assert!(
+        bounded <= 1 + total / 500,
+        "{bounded} of {total} seeds reach the bound"
+    );
 }

@@ -180,6 +180,11 @@ impl Introduction {
         latest.map(|sent| sent.by)
     }
 
+    /// Returns whether a retry through this gateway only repeats the latest introduction, whose response may be on its way.
+    pub(crate) fn is_repeated_by(&self, gateway: LinkKey) -> bool {
+        self.pause > 0 && self.is_latest_open && self.unanswered_by() == Some(gateway)
+    }
+
     /// Returns whether the app's introduction through this gateway crosses one of ours, whose response would choose another.
     pub(crate) fn is_crossed_by(&self, gateway: LinkKey) -> bool {
         let is_open = self.is_unanswered || self.is_latest_open;

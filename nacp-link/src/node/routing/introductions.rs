@@ -2,7 +2,9 @@
 
 use super::*;
 use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
+use serde::{Deserialize, Serialize};
 
+use crate::extra_keys::extend;
 use crate::link::{CurrentMessages, RelayLimits};
 use crate::login::{KnownAs, UserTag};
 use crate::out::{NO_PLACE, is_aside};
@@ -12,6 +14,12 @@ pub(crate) const INTRODUCE: &str = "NApp.introduce";
 
 /// Limits the list of requests in an introduction. It may wait for a policy, or reach a successor with a lower size limit.
 const MAX_INTRODUCTION_BYTES: u64 = 2048;
+
+/// Marks an introduction that only repeats an unanswered one (specification, 9.2.1).
+#[derive(Serialize, Deserialize)]
+struct Repeat {
+    repeats: bool,
+}
 
 /// An introduction that a gateway has relayed to us.
 #[derive(Debug, Clone)]
@@ -23,6 +31,7 @@ pub(crate) struct Introduced {
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
     user_tag: Option<UserTag>,
+    is_repeat: bool,
     /// A copy, which does not keep the receive buffer alive. `None` if it is too large.
     payload: Option<Payload>,
 }
@@ -42,12 +51,17 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
+        let is_scheduled = by.is_none();
         let Some(by) = by.or_else(|| link.session().introduction().next_of(&online)) else {
             // `add_gateway` restarts it.
             return link.session_mut().introduction_mut().stop();
         };
         let (app, id) = (link.app().clone(), link.session().id());
-        let payload = self.with_user_tag(key, self.native(id).to_payload());
+        let repeats = is_scheduled && link.session().introduction().is_repeated_by(by);
+        let mut payload = self.with_user_tag(key, self.native(id).to_payload());
+        if repeats {
+            payload = extend(&payload, &Repeat { repeats }).unwrap_or(payload);
+        }
         let payload = self.with_requests(key, by, &payload).unwrap_or(payload);
         let route = self.links.own_peer(by);
         let Some(peer) = route.and_then(|route| self.peers.get_mut(route)) else {
@@ -111,6 +125,9 @@ impl Node {
         let Some((key, link)) = self.links.find(app) else {
             return self.admit_introduced(introduced);
         };
+        if introduced.is_repeat && introduced.has_crossed_response_of(link) {
+            return;
+        }
         if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
@@ -404,6 +421,15 @@ impl Introduced {
         }
     }
 
+    /// Returns whether the app has probably sent this repeat before our response arrived, so that a replay would only double the
+    /// link's records. If that response was lost instead, their ACK timeout recovers.
+    fn has_crossed_response_of(&self, link: &Link) -> bool {
+        link.state() == LinkState::Online
+            && link.gateway() == Some(self.gateway)
+            && link.session().matches(&self.native)
+            && link.outbound().awaits_ack()
+    }
+
     /// Parses a native app's introduction.
     pub(crate) fn read(gateway: LinkKey, peer: PeerId, decoded: &Decoded) -> Option<Self> {
         let Decoded::Message(message) = decoded else {
@@ -424,6 +450,7 @@ impl Introduced {
             peer,
             native,
             user_tag: UserTag::read(payload),
+            is_repeat: payload.decode().is_ok_and(|it: Repeat| it.repeats),
             payload: Some(payload.as_cbor())
                 .filter(|it| it.len() as u64 <= MAX_INTRODUCTION_BYTES)
                 .and_then(|it| Payload::from_cbor(it.to_vec()).ok()),
