@@ -43,13 +43,11 @@ impl Contents {
             }
         }
         let present = found.values().map(|it| it.load().records).sum();
-        // A bad sector may hide records that a later open finds.
-        let is_complete = found.values().all(|it| it.unreadable.is_none());
-        let vanished = if is_complete {
-            volume.saved_tally().saturating_sub(present)
-        } else {
-            0
-        };
+        let mut vanished = volume.saved_tally().saturating_sub(present);
+        if found.values().any(|it| it.unreadable.is_some()) {
+            // A bad sector may hide them. They stay in the tally, so that a later open finds or counts them.
+            volume.retally(0, std::mem::take(&mut vanished));
+        }
         let mut stores: Vec<(_, Store)> = Vec::new();
         for mut store in found.into_values() {
             let destination = store.find_destination(&mut volume)?;

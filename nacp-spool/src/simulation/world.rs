@@ -376,8 +376,8 @@ impl World {
         gone.for_each(|number| self.oracle.damage(*number));
         let mark = self.notices.len();
         self.start();
-        // The tally of a failed close may be too low, and an open that cannot read counts nothing (19.6.6).
-        self.oracle.may_miss_a_loss |= !is_closed || self.has_hidden_records;
+        // The tally of a failed close may be too low (19.6.6).
+        self.oracle.may_miss_a_loss |= !is_closed && after.len() < before.len();
         if is_exact && after.len() < before.len() {
             let first = self.notices.get(mark);
             // The frames that a torn write has skipped are stored records too, until a read counts them as damaged.

@@ -434,6 +434,28 @@ fn a_deleted_marker_is_created_again_or_reported_at_the_open() {
 }
 
 #[test]
+fn records_that_vanish_beside_a_bad_sector_are_counted_by_the_next_complete_open() {
+    let mut world = waiting(Config::default(), 100);
+    let first = world.medium.state().names();
+    world.set_server(1, Server::Away);
+    world.send(1, Fate::Good, 3);
+    world.stop(Stop::Kill);
+    world.start();
+    world.stop(Stop::Kill);
+    let mut names = world.medium.state().names();
+    names.retain(|name| !first.contains(name));
+    world.medium.state().delete(&names[0]);
+    world.oracle.has_lost_file = true;
+    (100..103).for_each(|number| world.oracle.damage(number));
+    world.faults(|faults| faults.bad_byte = Some(8192 + 4096));
+    world.start();
+    assert_eq!(world.status().damaged, 0);
+    world.faults(|faults| faults.bad_byte = None);
+    world.restart(Stop::Close);
+    assert_eq!((world.status().records, world.status().damaged), (100, 3));
+}
+
+#[test]
 fn a_steady_sender_does_not_write_the_tally() {
     let mut world = started(Config::default());
     for _ in 0..200 {
