@@ -430,14 +430,14 @@ test("20.3.5: after a reauthentication, an introduction without a tag does not r
   assert.deepEqual([link.state, work(wires.at(-1))], ["offline", []]);
 });
 
-test("20.3.10: a response to an introduction names the user of a link that has been online", async (t) => {
+test("20.3.10: an introduction and the response to one name the user of a link that has been online", async (t) => {
   const { app, wires, register } = await client(t, { route: "gateway" });
   app.reauthenticate();
   await register(native("1", { isGateway: true }));
   const wire = Object.assign(wires.at(-1), { name: "server" });
   request(wire, "NApp.introduce", session(undefined, "bob"));
   await settled();
-  assert.equal(ofType(wire, "response").at(-1).payload.knownAs, "ann");
+  assert.deepEqual([introductions(wire)[0].payload.knownAs, ofType(wire, "response").at(-1).payload.knownAs], ["ann", "ann"]);
 });
 
 test("a login revives a link that its app has refused behind a gateway", async (t) => {

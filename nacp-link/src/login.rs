@@ -43,19 +43,22 @@ impl UserTag {
     }
 }
 
-/// The tag that an app had sent when the responder's link to it began (specification, 20.3.10).
-#[derive(Serialize, Deserialize)]
+/// The tag that an app had sent when its peer's link to it began (specification, 20.3.10).
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct KnownAs {
     #[serde(rename = "knownAs")]
     tag: Text,
 }
 
 impl KnownAs {
-    /// Returns whether a response comes from a link that belongs to another user than `tag`'s.
-    pub(crate) fn contradicts(response: &Payload, tag: &UserTag) -> bool {
-        response
-            .decode()
-            .is_ok_and(|known: Self| known.tag != tag.user)
+    pub(crate) fn read(payload: &Payload) -> Option<Self> {
+        let known: Self = payload.decode().ok()?;
+        (known.tag.len() <= MAX_TAG_BYTES).then_some(known)
+    }
+
+    /// Returns whether the peer's link belongs to another user than `tag`'s.
+    pub(crate) fn contradicts(&self, tag: &UserTag) -> bool {
+        self.tag != tag.user
     }
 }
 
@@ -105,10 +108,10 @@ impl Logins {
             })
     }
 
-    /// Adds the last tag of an app to our response to its introduction.
-    pub(crate) fn add_known_as(&self, app: &AppId, response: &Payload) -> Option<Payload> {
+    /// Adds the last tag of an app to an introduction or its response.
+    pub(crate) fn add_known_as(&self, app: &AppId, payload: &Payload) -> Option<Payload> {
         let tag = self.apps.get(app)?.tag.user.clone();
-        extend(response, &KnownAs { tag })
+        extend(payload, &KnownAs { tag })
     }
 
     /// Returns whether the node has reauthenticated since this login.

@@ -351,8 +351,10 @@ export class Router {
     introduction.isUnanswered = true;
     this.#askPolicy(uplink, link.app, "response", (refusal) => {
       const isCurrent = this.#introductions.get(link) === introduction && this.#uplinks.get(uplink.gateway) === uplink;
-      if (refusal || !isCurrent || link.state === "online") return;
-      introduction.admittedBy.add(uplink);
+      if (refusal || !isCurrent) return;
+      // If the app's own introduction has brought the link online meanwhile, it was online first, and has replayed nothing since.
+      if (link.state !== "online") introduction.admittedBy.add(uplink);
+      else if (link.channel.gateway !== uplink.gateway) return;
       this.#introduce(link, uplink);
     });
   }
@@ -378,8 +380,7 @@ export class Router {
     introduction.admittedBy.add(uplink);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
-    const user = () => (link.state === "dropped" ? undefined : this.#napp.logins.knownAs(from));
-    const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#napp.session(link), ...user() }, maxBytes, peer);
+    const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
     const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
     if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
@@ -514,13 +515,21 @@ export class Router {
     const uplink = preferred ?? uplinks.find((other) => other === introduction.retryBy) ?? next;
     if (!uplink) return;
     const repeats = isRetry && introduction.isUnanswered && introduction.uplink === uplink;
-    const session = { ...this.#napp.session(link), ...(repeats && { repeats }) };
+    const session = { ...this.#session(link), ...(repeats && { repeats }) };
     const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#announcement(link, uplink, session));
     message.id = unqueuedId(message.id);
     introduction.sent(message.id, uplink);
     // The app ignores an introduction that is dated before another, and the wall clock can be set back.
     this.#introducedAt = Math.max(this.#introducedAt + 1, Date.now());
     this.#send(uplink, { ...message, t: this.#introducedAt });
+  }
+
+  /**
+   * Returns the keys of an introduction or its response that identify the session, and the user for whom it began.
+   * @param {Link} link
+   */
+  #session(link) {
+    return { ...this.#napp.session(link), ...(link.state !== "dropped" && this.#napp.logins.knownAs(link.app)) };
   }
 
   /**

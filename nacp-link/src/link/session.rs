@@ -145,9 +145,9 @@ impl Session {
 
     /// Treats all relayed requests and subscribes of this session as late.
     pub(crate) fn mark_previous_user(&mut self) {
-        if let Some(current) = &mut self.current {
-            current.mark_previous_user();
-        }
+        self.current
+            .get_or_insert_with(|| Box::new(CurrentMessages::ALL))
+            .mark_previous_user();
     }
 
     pub(crate) const fn begin_with_admission(&mut self) {

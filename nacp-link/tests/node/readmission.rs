@@ -1,6 +1,6 @@
 //! A link that began with an admission needs another to continue through a gateway (specification, 10.2).
 
-use nacp_link::{Admittance, Event, LinkState, Verdict};
+use nacp_link::{Admittance, Event, LinkState, Terms, Verdict};
 use nacp_proto::{Body, Decl, Payload, RequestKind, Response, Signal};
 use nacp_test_support::link::{Hand, World, app, id, ms, payload, quiet, secs};
 
@@ -35,13 +35,17 @@ fn answer_introduction(world: &mut World, gateway: &Hand, answer: Payload) {
 }
 
 fn introduce(world: &mut World, gateway: &Hand, client: &Hand) {
-    let body = Body::Request {
+    let session = client.info().native.unwrap().to_payload();
+    relay(world, gateway, call("NApp.introduce", session));
+}
+
+fn call(target: &str, payload: Payload) -> Body {
+    Body::Request {
         kind: RequestKind::Ability,
-        target: Some("NApp.introduce".into()),
-        payload: client.info().native.unwrap().to_payload(),
+        target: Some(target.into()),
+        payload,
         options: None,
-    };
-    relay(world, gateway, body);
+    }
 }
 
 fn signal(label: &str) -> Body {
@@ -182,4 +186,60 @@ fn an_app_that_is_not_admitted_cannot_fail_a_call_with_no_route() {
     let response = Response::not_ok(request, "no-route");
     relay(&mut world, &gateway, Body::Response(response));
     assert_eq!(world.outcome(SERVER, token), "pending");
+}
+
+#[test]
+fn an_app_is_asked_to_replay_what_it_has_sent_while_the_policy_decided() {
+    let mut world = start(true);
+    let (gateway, client) = lose_client(&mut world);
+    world.sites[SERVER].verdict = None;
+    let earlier = world.sites[SERVER].events.len();
+    introduce(&mut world, &gateway, &client);
+    answer_introduction(&mut world, &gateway, client.info().to_introduction());
+    let events = world.sites[SERVER].events.split_off(earlier);
+    let mut heard = Vec::new();
+    for (_, event) in events {
+        if let Event::Authorize(asked) = event {
+            let (mark, now) = (world.mark(), world.now());
+            let node = world.node(SERVER);
+            node.handle_admitted(now, asked.id, Verdict::Admit, Terms::default());
+            world.run();
+            assert_eq!(world.state(SERVER, "c"), Some(LinkState::Online));
+            heard.push(gateway.heard_since(&world, mark).contains(&"introduce"));
+        }
+    }
+    assert_eq!(heard, [false, true]);
+}
+
+#[test]
+fn a_session_that_began_for_another_user_starts_nothing() {
+    let handled = [
+        "ack late",
+        "ack subscribe news",
+        "answer subscribe news: forbidden",
+    ];
+    for (tag, expected) in [("00", handled.as_slice()), ("ff", &[])] {
+        for is_introduction in [true, false] {
+            let mut world = start(true);
+            world.node(SERVER).isolate_users(|_| [0; 16]);
+            let (gateway, client) = lose_client(&mut world);
+            let mut session: serde_json::Value = client.info().to_introduction().decode().unwrap();
+            session["knownAs"] = tag.repeat(16).into();
+            let session = Payload::new(&session).unwrap();
+            if is_introduction {
+                relay(&mut world, &gateway, call("NApp.introduce", session));
+            } else {
+                // The first response only makes the server ask its policy.
+                answer_introduction(&mut world, &gateway, session.clone());
+                answer_introduction(&mut world, &gateway, session);
+            }
+            world.advance(secs(1));
+            assert_eq!(world.state(SERVER, "c"), Some(LinkState::Online));
+            let mark = world.mark();
+            relay(&mut world, &gateway, call("late", payload("late")));
+            let target_sub_name = "news".into();
+            relay(&mut world, &gateway, Body::Subscribe { target_sub_name });
+            assert_eq!(gateway.heard_since(&world, mark), expected, "{tag}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use nacp_proto::Payload;
 
 use super::*;
-use crate::login::UserTag;
+use crate::login::{KnownAs, UserTag};
 use crate::{RunningId, UserId, Verdict};
 
 impl Node {
@@ -116,13 +116,35 @@ impl Node {
         }
     }
 
+    /// Adds to an introduction or its response as whom each side knows the other.
+    pub(crate) fn with_users(&self, key: LinkKey, payload: Payload) -> Payload {
+        let payload = self.with_user_tag(key, payload);
+        let link = self
+            .links
+            .get(key)
+            .filter(|it| it.session().is_identified());
+        link.and_then(|link| self.logins.add_known_as(link.app(), &payload))
+            .unwrap_or(payload)
+    }
+
+    /// Ignores what a session still sends if it began for another user. The app replaces its link when it sees our tag, and until
+    /// then only the previous user's late requests can arrive.
+    pub(crate) fn check_known_as(&mut self, key: LinkKey, known: Option<&KnownAs>) {
+        if let Some((known, tag)) = known.zip(self.user_tag(key))
+            && known.contradicts(&tag)
+            && let Some(link) = self.links.get_mut(key)
+        {
+            link.session_mut().mark_previous_user();
+        }
+    }
+
     /// Adds the tag of a link's user, if it has one.
     pub(crate) fn with_user_tag(&self, key: LinkKey, payload: Payload) -> Payload {
         let tagged = self.user_tag(key).and_then(|tag| tag.add_to(&payload));
         tagged.unwrap_or(payload)
     }
 
-    pub(crate) fn user_tag(&self, key: LinkKey) -> Option<UserTag> {
+    fn user_tag(&self, key: LinkKey) -> Option<UserTag> {
         let user = self.links.get(key)?.user()?;
         Some(UserTag::new(self.config.user_hash?(user)))
     }

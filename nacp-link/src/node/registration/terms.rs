@@ -229,12 +229,17 @@ impl Node {
 
     /// Introduces again, which makes the app replay what it has sent while the policy was deciding.
     pub(super) fn responder_admitted(&mut self, key: LinkKey, via: Via, terms: &Terms) {
-        let link = self.links.get_mut(key);
-        if let Some(link) = link.filter(|link| link.state() != LinkState::Online) {
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        if link.state() != LinkState::Online {
             link.session_mut().introduction_mut().answered();
             self.offer_terms(key, via, terms);
-            self.send_introduction(key, Some(via.gateway));
+        } else if link.gateway() != Some(via.gateway) {
+            return;
         }
+        // Also if the app's own introduction has brought the link online meanwhile. It was online first, so our response changed nothing.
+        self.send_introduction(key, Some(via.gateway));
     }
 
     pub(super) fn responder_refused(&mut self, key: LinkKey, via: Via) {

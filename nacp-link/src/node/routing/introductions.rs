@@ -31,6 +31,7 @@ pub(crate) struct Introduced {
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
     user_tag: Option<UserTag>,
+    known_as: Option<KnownAs>,
     is_repeat: bool,
     /// A copy, which does not keep the receive buffer alive. `None` if it is too large.
     payload: Option<Payload>,
@@ -58,7 +59,7 @@ impl Node {
         };
         let (app, id) = (link.app().clone(), link.session().id());
         let repeats = is_scheduled && link.session().introduction().is_repeated_by(by);
-        let mut payload = self.with_user_tag(key, self.native(id).to_payload());
+        let mut payload = self.with_users(key, self.native(id).to_payload());
         if repeats {
             payload = extend(&payload, &Repeat { repeats }).unwrap_or(payload);
         }
@@ -196,6 +197,7 @@ impl Node {
             {
                 link.session_mut().read_requests(payload);
             }
+            self.check_known_as(key, introduced.known_as.as_ref());
             self.come_online_by(key, *gateway, Some(true));
         } else {
             self.introduce_in_return(key, *gateway);
@@ -203,10 +205,7 @@ impl Node {
         // Another principal must not start a session with the link that its response will end.
         if keeps_link && let Some(link) = self.links.get(key) {
             let payload = self.own_info(Some(link.session().id())).to_introduction();
-            let mut payload = self.with_user_tag(key, payload);
-            if link.session().is_identified() {
-                payload = self.logins.add_known_as(app, &payload).unwrap_or(payload);
-            }
+            let payload = self.with_users(key, payload);
             let relayed = self.links.get(*gateway).map_or(0, Link::max_message_bytes);
             let max_bytes = relayed.min(native.max_message_bytes);
             // These will fail with the session, after which a late copy must not start.
@@ -332,8 +331,6 @@ impl Node {
             return;
         }
         let is_guest = self.is_guest(key);
-        let is_of_other_user =
-            (self.user_tag(key)).is_some_and(|tag| KnownAs::contradicts(response, &tag));
         if self.drop_if_displaced(&app, info.native) {
             if let Some(key) = self.reopen_link(&app, is_guest) {
                 self.send_introduction(key, Some(gateway));
@@ -341,10 +338,7 @@ impl Node {
         } else if let Some(link) = self.links.get_mut(key) {
             let resumed = link.identify(info, &mut self.out);
             link.session_mut().read_current(id, response);
-            if is_of_other_user {
-                // The app will replace this link when it sees our tag. Until then, only the previous user's late requests can arrive.
-                link.session_mut().mark_previous_user();
-            }
+            self.check_known_as(key, KnownAs::read(response).as_ref());
             self.come_online_by(key, gateway, resumed);
         }
     }
@@ -450,6 +444,7 @@ impl Introduced {
             peer,
             native,
             user_tag: UserTag::read(payload),
+            known_as: KnownAs::read(payload),
             is_repeat: payload.decode().is_ok_and(|it: Repeat| it.repeats),
             payload: Some(payload.as_cbor())
                 .filter(|it| it.len() as u64 <= MAX_INTRODUCTION_BYTES)
