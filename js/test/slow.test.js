@@ -190,23 +190,31 @@ test("4.8.4: the messages of the apps behind a gateway defer the timeout of the 
   assert.equal(await run(60, (second) => second <= 45 && talk(wire)), 55);
 });
 
-test("9.2.1: a repeated introduction causes no replay, unlike a new one", async (t) => {
+test("9.2.1: the repeat of an answered introduction causes no replay until the ACK timeout", async (t) => {
   const world = await relayed(t);
-  const introduce = async (keys) => {
-    const id = request(world.wire, "NApp.introduce", { ...NATIVE, ...keys });
+  let latest;
+  /** Returns the number of its responses, and how often the request has been sent by then. */
+  const introduce = async (repeats) => {
+    latest = request(world.wire, "NApp.introduce", { ...NATIVE, ...(repeats && { repeats }) });
     await world.advance(0);
-    return [ofType(world.wire, "response").filter(({ meta }) => meta.parentId === id).length, requestsTo(world.wire, "store").length];
+    return [ofType(world.wire, "response").filter(({ meta }) => meta.parentId === latest).length, requestsTo(world.wire, "store").length];
   };
-  assert.deepEqual(await introduce({ repeats: true }), [1, 0]);
+  assert.deepEqual([await introduce(), await introduce(latest)], [[1, 0], [1, 0]]);
   store(world);
-  assert.deepEqual([await introduce({ repeats: true }), await introduce({})], [[0, 1], [1, 2]]);
+  assert.deepEqual([await introduce(latest), await introduce(latest)], [[0, 1], [0, 1]]);
+  assert.deepEqual([await introduce("lost"), await introduce()], [[1, 2], [1, 3]]);
+  assert.equal(await world.run(30), 10);
+  world.wire.answer(introductions(world.wire).at(-1), NATIVE);
+  await world.advance(0);
+  assert.deepEqual(await introduce(latest), [1, 5]);
 });
 
 test("9.2.1: only the retry of an unanswered introduction is marked as a repeat", async (t) => {
   const { app, wire, advance } = await setUp(t, QUIET);
   watch(app.reach("peer"));
   await advance(1000);
-  assert.deepEqual(introductions(wire).map(({ payload }) => payload.repeats), [undefined, true]);
+  const [first, second] = introductions(wire);
+  assert.deepEqual([first.payload.repeats, second.payload.repeats], [undefined, first.id]);
 });
 
 test("4.8.5: the messages of the gateway and of another app behind it excuse nobody", async (t) => {

@@ -35,6 +35,8 @@ export class Introduction {
   /** @type {Uplink | undefined} The gateway through which the app has introduced itself since then. */
   retryBy;
   isUnanswered = false;
+  /** @type {string | undefined} The app's last introduction that a response of this app covers, since the link was last lost. */
+  respondedTo;
   /** Whether the app has introduced itself with an unknown link since it was last online. */
   isInDoubt = false;
   /** @type {Uplink | undefined} The gateway through which this app has answered the app's own introduction, until the link is online. */
@@ -57,7 +59,7 @@ export class Introduction {
     this.isUnanswered = false;
     this.noRoute = new WeakSet();
     this.admittedBy = new WeakSet();
-    this.refusal = this.retryBy = undefined;
+    this.refusal = this.retryBy = this.respondedTo = undefined;
   }
 
   /**
@@ -69,6 +71,25 @@ export class Introduction {
     this.uplink = uplink;
     this.retryBy = undefined;
     this.isUnanswered = true;
+  }
+
+  /**
+   * Returns the id of the latest introduction if a retry through this gateway only repeats it.
+   * @param {Uplink} uplink
+   */
+  repeatedBy(uplink) {
+    return this.isUnanswered && this.uplink === uplink ? this.#sent.at(-1)?.id : undefined;
+  }
+
+  /**
+   * Returns whether an introduction of the app repeats one that has been answered, and then counts it as answered too.
+   * @param {string} id
+   * @param {unknown} repeats
+   */
+  takeRepeat(id, repeats) {
+    const isAnswered = repeats !== undefined && repeats === this.respondedTo;
+    if (isAnswered) this.respondedTo = id;
+    return isAnswered;
   }
 
   /**

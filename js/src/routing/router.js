@@ -283,8 +283,9 @@ export class Router {
     const kept = isWithin(payload, MAX_INTRODUCTION_BYTES) ? payload : {};
     const accept = () => this.#accept(uplink, { id, from, t, payload: kept }, peer);
     const link = this.#napp.links.get(from);
-    // The retry has probably crossed our response, and a replay would send everything twice. If not, the ACK timeout recovers.
-    if (payload.repeats === true && link?.channel?.gateway === uplink.gateway && link.knows(peer) && link.awaitsAck) return;
+    // A retry that has crossed our response would make us send everything twice. If the response was lost, the ACK timeout recovers.
+    const wouldReplay = link?.channel?.gateway === uplink.gateway && link.knows(peer) && link.awaitsAck;
+    if (wouldReplay && this.#introductions.get(link)?.takeRepeat(id, payload.repeats)) return;
     const isExpected = link && !this.#needsAdmission(link) && (this.wants(link) || this.#introductions.get(link)?.isUnanswered);
     if (!this.#napp.admit || isExpected) return accept();
     this.#askPolicy(uplink, from, "introduction", (reason) => (reason ? refuse(reason) : accept()));
@@ -381,7 +382,10 @@ export class Router {
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
-    const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
+    const respond = () => {
+      introduction.respondedTo = id;
+      this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
+    };
     if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
       introduction.finish();
@@ -514,7 +518,7 @@ export class Router {
     const next = uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
     const uplink = preferred ?? uplinks.find((other) => other === introduction.retryBy) ?? next;
     if (!uplink) return;
-    const repeats = isRetry && introduction.isUnanswered && introduction.uplink === uplink;
+    const repeats = isRetry ? introduction.repeatedBy(uplink) : undefined;
     const session = { ...this.#session(link), ...(repeats && { repeats }) };
     const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#announcement(link, uplink, session));
     message.id = unqueuedId(message.id);

@@ -56,6 +56,8 @@ pub(crate) struct Introduction {
     no_route: Vec<LinkKey>,
     /// The app's newest introduction.
     received: Option<Stamp>,
+    /// The app's last introduction that a response of ours covers, since the link was last lost.
+    responded_to: Option<Box<MessageId>>,
 }
 
 impl Introduction {
@@ -180,9 +182,19 @@ impl Introduction {
         latest.map(|sent| sent.by)
     }
 
-    /// Returns whether a retry through this gateway only repeats the latest introduction, whose response may be on its way.
-    pub(crate) fn is_repeated_by(&self, gateway: LinkKey) -> bool {
-        self.pause > 0 && self.is_latest_open && self.unanswered_by() == Some(gateway)
+    /// Returns the latest introduction if a retry through this gateway only repeats it.
+    pub(crate) fn repeated_by(&self, gateway: LinkKey) -> Option<&MessageId> {
+        let is_repeat =
+            self.pause > 0 && self.is_latest_open && self.unanswered_by() == Some(gateway);
+        self.sent.back().filter(|_| is_repeat).map(|sent| &sent.id)
+    }
+
+    pub(crate) fn responded_to(&mut self, introduction: &MessageId) {
+        self.responded_to = Some(Box::new(introduction.clone()));
+    }
+
+    pub(crate) fn has_responded_to(&self, introduction: &MessageId) -> bool {
+        self.responded_to.as_deref() == Some(introduction)
     }
 
     /// Returns whether the app's introduction through this gateway crosses one of ours, whose response would choose another.

@@ -15,10 +15,10 @@ pub(crate) const INTRODUCE: &str = "NApp.introduce";
 /// Limits the list of requests in an introduction. It may wait for a policy, or reach a successor with a lower size limit.
 const MAX_INTRODUCTION_BYTES: u64 = 2048;
 
-/// Marks an introduction that only repeats an unanswered one (specification, 9.2.1).
+/// Names the unanswered introduction that this one only repeats (specification, 9.2.1).
 #[derive(Serialize, Deserialize)]
 struct Repeat {
-    repeats: bool,
+    repeats: MessageId,
 }
 
 /// An introduction that a gateway has relayed to us.
@@ -32,7 +32,7 @@ pub(crate) struct Introduced {
     pub(crate) stamp: Stamp,
     user_tag: Option<UserTag>,
     known_as: Option<KnownAs>,
-    is_repeat: bool,
+    repeats: Option<MessageId>,
     /// A copy, which does not keep the receive buffer alive. `None` if it is too large.
     payload: Option<Payload>,
 }
@@ -58,9 +58,9 @@ impl Node {
             return link.session_mut().introduction_mut().stop();
         };
         let (app, id) = (link.app().clone(), link.session().id());
-        let repeats = is_scheduled && link.session().introduction().is_repeated_by(by);
+        let repeats = link.session().introduction().repeated_by(by).cloned();
         let mut payload = self.with_users(key, self.native(id).to_payload());
-        if repeats {
+        if let Some(repeats) = repeats.filter(|_| is_scheduled) {
             payload = extend(&payload, &Repeat { repeats }).unwrap_or(payload);
         }
         let payload = self.with_requests(key, by, &payload).unwrap_or(payload);
@@ -123,13 +123,12 @@ impl Node {
         if let Some(peer) = self.peers.get_mut(*peer) {
             peer.acknowledge(app, id.clone(), Ack::Joined, &mut self.out);
         }
-        let Some((key, link)) = self.links.find(app) else {
+        let Some((key, link)) = self.links.find_mut(app) else {
             return self.admit_introduced(introduced);
         };
-        if introduced.is_repeat && introduced.has_crossed_response_of(link) {
-            return;
-        }
-        if link.own_peer().is_some() {
+        if introduced.has_crossed_response_of(link) {
+            link.session_mut().introduction_mut().responded_to(id);
+        } else if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
         } else if self.is_introducing(key) && !self.always_asks(key) {
@@ -215,6 +214,11 @@ impl Node {
                 CurrentMessages::describe(&payload, requests, self.out.unix_ms(), max_bytes);
             let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));
             self.answer_introduction(&introduced, response);
+            if let Some(link) = self.links.get_mut(key) {
+                link.session_mut()
+                    .introduction_mut()
+                    .responded_to(&introduced.id);
+            }
         }
     }
 
@@ -415,10 +419,12 @@ impl Introduced {
         }
     }
 
-    /// Returns whether the app has probably sent this repeat before our response arrived, so that a replay would only double the
-    /// link's records. If that response was lost instead, their ACK timeout recovers.
+    /// Returns whether this repeats an introduction whose response is on its way, so that a replay would only double the link's
+    /// records. If that response was lost instead, their ACK timeout recovers.
     fn has_crossed_response_of(&self, link: &Link) -> bool {
-        link.state() == LinkState::Online
+        let introduction = link.session().introduction();
+        (self.repeats.as_ref()).is_some_and(|id| introduction.has_responded_to(id))
+            && link.state() == LinkState::Online
             && link.gateway() == Some(self.gateway)
             && link.session().matches(&self.native)
             && link.outbound().awaits_ack()
@@ -445,7 +451,7 @@ impl Introduced {
             native,
             user_tag: UserTag::read(payload),
             known_as: KnownAs::read(payload),
-            is_repeat: payload.decode().is_ok_and(|it: Repeat| it.repeats),
+            repeats: payload.decode().ok().map(|it: Repeat| it.repeats),
             payload: Some(payload.as_cbor())
                 .filter(|it| it.len() as u64 <= MAX_INTRODUCTION_BYTES)
                 .and_then(|it| Payload::from_cbor(it.to_vec()).ok()),
