@@ -1,25 +1,19 @@
-//! Shares a port with an axum server, which passes WebSocket upgrades to the app. A session cookie authenticates the user.
+//! Shares a port with an axum server, on which one route belongs to the app. A session cookie authenticates the user.
 //!
-//! `cargo run --features ws --example web -- 127.0.0.1:8000` serves until it is stopped; without an address it calls itself once.
+//! `cargo run --features axum --example web -- 127.0.0.1:8000` serves until it is stopped; without an address it calls itself once.
 
 use std::collections::HashMap;
 use std::future::ready;
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Router, serve};
-use hyper_util::rt::TokioIo;
 use nacp::auth::{Admission, Applicant};
-use nacp::connection::Channel;
-use nacp::transport::Options;
-use nacp::websocket::{WebSocket, is_same_origin, respond};
 use nacp::{AbilityContext, Builder, HandlerError, NApp, RequestHeaders};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -30,17 +24,17 @@ const LIFETIME: Duration = Duration::from_secs(15 * 60);
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let sessions = Sessions::default();
     let app = greeter(sessions.clone()).start().await?;
-    let login = post(log_in).with_state(sessions.clone());
-    let router = router(app).route("/login", login);
+    let router = Router::new()
+        .route("/", get("POST /login, then connect to /nacp"))
+        .route("/login", post(log_in))
+        .route("/nacp", nacp::axum::route(&app)?)
+        .with_state(sessions.clone());
 
     let address = std::env::args().nth(1);
     let listener = TcpListener::bind(address.as_deref().unwrap_or("127.0.0.1:0")).await?;
     let url = format!("ws://{}/nacp", listener.local_addr()?);
     writeln!(std::io::stdout(), "{url}")?;
-    let serving = serve(
-        listener,
-        router.into_make_service_with_connect_info::<SocketAddr>(),
-    );
+    let serving = serve(listener, router);
     if address.is_some() {
         return Ok(serving.await?);
     }
@@ -111,50 +105,10 @@ pub(crate) fn greeter(sessions: Sessions) -> Builder {
         })
 }
 
-pub(crate) fn router(app: NApp) -> Router {
-    Router::new()
-        .route("/", get("POST /login, then connect to /nacp"))
-        .route("/nacp", get(upgrade))
-        .with_state(app)
-}
-
 /// A real application checks a password here, and marks the cookie `Secure`.
 async fn log_in(State(sessions): State<Sessions>) -> Response {
     match sessions.log_in("guest", LIFETIME) {
         Some(cookie) => [("set-cookie", cookie + "; HttpOnly; SameSite=Strict")].into_response(),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
-}
-
-/// Checks the `Host` header, to prevent DNS rebinding.
-fn is_allowed_host(request: &Request) -> bool {
-    let host = request.headers().get("host");
-    let host = host.and_then(|host| host.to_str().ok()?.split(':').next());
-    matches!(host, Some("localhost" | "127.0.0.1"))
-}
-
-async fn upgrade(
-    State(app): State<NApp>,
-    ConnectInfo(remote): ConnectInfo<SocketAddr>,
-    mut request: Request,
-) -> Response {
-    // Without the `Origin` check, another site's page could connect with the user's cookie.
-    if !is_allowed_host(&request) || !is_same_origin(&request) {
-        return StatusCode::FORBIDDEN.into_response();
-    }
-    let response = match respond(&request) {
-        Ok(response) => response,
-        Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
-    };
-    let headers = request.headers().iter().collect();
-    let upgraded = hyper::upgrade::on(&mut request);
-    tokio::spawn(async move {
-        if let Ok(stream) = upgraded.await {
-            let socket = WebSocket::server(TokioIo::new(stream));
-            let channel = Channel::from_io(socket, &Options::default());
-            // The policy sees both, and refusals are throttled by address.
-            app.accept(channel.headers(headers).remote(remote.to_string()));
-        }
-    });
-    response.map(|()| Body::empty())
 }

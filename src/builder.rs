@@ -125,7 +125,9 @@ pub enum StartError {
 /// | `store` | `JobStore`, which persists [`jobs`](Self::jobs) in a file |
 /// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
+/// | `axum` | `nacp::axum::route`, which serves the app on an axum server's port |
 /// | `schema` | JSON Schemas for handler arguments and results |
+/// | `typescript` | `nacp::typescript::module`, which generates a service's TypeScript client |
 /// | `cron` | cron expressions and time zones for a hub's [schedules](crate::Recurrence) |
 /// | `metrics` | reporting through the `metrics` crate |
 #[must_use = "a builder does nothing until `start` is called"]
@@ -143,6 +145,7 @@ pub struct Builder {
     policy: Option<Arc<dyn RegisterPolicy>>,
     pub(crate) admission_policy: Option<nacp_runtime::AdmissionPolicy>,
     admits_everybody: bool,
+    is_at_most_once: bool,
     pub(crate) isolates_users: bool,
     reconnect: Reconnect,
     auth: Option<Payload>,
@@ -192,6 +195,7 @@ impl Builder {
             policy: None,
             admission_policy: None,
             admits_everybody: false,
+            is_at_most_once: false,
             isolates_users: false,
             reconnect: Reconnect::default(),
             auth: None,
@@ -311,6 +315,16 @@ impl Builder {
         self.reconnect = reconnect;
         self
     }
+
+    /// Never sends a request to a second process, as when a reconnect reaches another replica behind a proxy, or a restarted server.
+    ///
+    /// By default, a request whose ACK has not arrived is replayed there, and can run twice. With this option it fails with
+    /// [`RequestError::Gone`](crate::RequestError::Gone), and may have run. It is still replayed to the same process, which discards a
+    /// duplicate. Keyed jobs, watches and subscriptions continue as usual.
+    pub const fn at_most_once(mut self) -> Self {
+        self.is_at_most_once = true;
+        self
+    }
 }
 
 /// # Authentication and authorization
@@ -324,7 +338,7 @@ impl Builder {
         self
     }
 
-    /// Allows non-loopback listeners without authentication. Any client can then claim any app id.
+    /// Allows non-loopback listeners and axum routes without authentication. Any client can then claim any app id.
     #[doc(alias = "insecure")]
     pub const fn admit_everybody(mut self) -> Self {
         self.admits_everybody = true;
@@ -535,10 +549,15 @@ impl Builder {
         if let Some(interval) = config.get_heartbeat_interval() {
             sockets = sockets.options(|options| options.heartbeat_interval(interval));
         }
+        #[cfg(feature = "axum")]
+        let shared_port = sockets.shared_port();
         let transport = self.transport.unwrap_or_else(|| Arc::new(sockets));
 
         let seed = self.seed.map_or_else(random_seed, Ok)?;
-        let node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
+        let mut node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
+        if self.is_at_most_once {
+            node.enable_at_most_once();
+        }
         let mut loaded = Vec::new();
         if let Some(storage) = &self.storage {
             loaded.push(storage.load(&owner).await.map_err(StartError::Jobs)?);
@@ -547,21 +566,20 @@ impl Builder {
             loaded.push(hub.load(&owner).await.map_err(StartError::Jobs)?);
         }
         let listeners = bind(&*transport, self.listens).await?;
+        let permissions = node.config().permissions();
+        let is_open_hub = (hub_jobs.iter()).any(|job| {
+            permissions.is_none_or(|it| it.allow_offer(node.app_id(), &job.name).is_none())
+        });
         if let Some(address) = beyond_loopback(&listeners) {
             if !has_policy && !self.admits_everybody {
                 return Err(StartError::Open { address });
             }
-            let ruling = |name| {
-                node.config()
-                    .permissions()?
-                    .allow_offer(node.app_id(), name)
-            };
-            if hub_jobs.iter().any(|job| ruling(&job.name).is_none()) {
+            if is_open_hub {
                 return Err(StartError::OpenHub { address });
             }
         }
         let is_server = self.hub.is_none() && !node.is_gateway();
-        let has_rights = node.config().permissions().is_some();
+        let has_rights = permissions.is_some();
         let mut endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
         if self.isolates_users {
             endpoint
@@ -578,6 +596,16 @@ impl Builder {
         if !self.trusted_proxies.is_empty() {
             let trusted = self.trusted_proxies;
             options.on_accept = Some(Box::new(move |channel| channel.behind_proxies(&trusted)));
+        }
+        #[cfg(feature = "axum")]
+        {
+            use crate::axum::{RouteError, Settings};
+            options.extension = Some(Box::new(Settings(match () {
+                () if !self.admits_everybody && !has_policy => Err(RouteError::NoPolicy),
+                () if is_open_hub => Err(RouteError::OpenHub),
+                () if self.admits_everybody || self.isolates_users || has_rights => Ok(shared_port),
+                () => Err(RouteError::NoIsolation),
+            })));
         }
         options.fabric = self.fabric;
         options.storage = self.storage.map(|storage| storage.inner);

@@ -84,6 +84,8 @@ mod subscription;
 mod typed;
 
 pub mod auth;
+#[cfg(feature = "axum")]
+pub mod axum;
 pub mod connection;
 pub mod events;
 pub mod hub;
@@ -94,6 +96,8 @@ pub mod service;
 pub mod serving;
 pub mod store;
 pub mod stream;
+#[cfg(feature = "typescript")]
+pub mod typescript;
 
 pub use nacp_bus as bus;
 pub use nacp_link as link;
@@ -219,6 +223,10 @@ struct DeliveryGuide;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/http-proxy.md")]
 struct ProxyGuide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/web.md")]
+struct WebGuide;
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/nasdk.md")]

@@ -5,7 +5,6 @@
 #[expect(dead_code, reason = "the example's `main`")]
 mod web;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use nacp::auth::{Admission, Applicant};
@@ -18,13 +17,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 async fn serve(app: NApp) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("greeter@ws://{}/nacp", listener.local_addr().unwrap());
-    tokio::spawn(
-        axum::serve(
-            listener,
-            web::router(app).into_make_service_with_connect_info::<SocketAddr>(),
-        )
-        .into_future(),
-    );
+    let router = axum::Router::new().route("/nacp", nacp::axum::route(&app).unwrap());
+    tokio::spawn(axum::serve(listener, router).into_future());
     url
 }
 
@@ -81,6 +75,7 @@ async fn credentials_are_never_logged() {
         .with_writer(writer)
         .init();
     let server = NApp::builder("greeter")
+        .isolate_users()
         .policy_with(async |applicant: Applicant| {
             let admission = match applicant.app.as_str() {
                 "page" => Admission::admit().value(SECRET),

@@ -6,7 +6,7 @@ use syn::ext::IdentExt as _;
 use syn::{Ident, Path};
 
 use crate::attributes::{allowed, select};
-use crate::method::Method;
+use crate::method::{Kind, Method};
 use crate::parameter::Role;
 use crate::service::{Service, Side};
 
@@ -26,6 +26,8 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
         .filter_map(|(name, code)| is_free(name).then_some(code));
     let methods = service.methods.iter().map(|it| method(service, it));
     let tower = cfg!(feature = "tower").then(|| tower(nacp, &client));
+    let description = (cfg!(feature = "typescript") && service.has_schemas)
+        .then(|| crate::typescript::generate(service, &client));
     // A program that only serves uses none of this.
     quote! {
         #[doc = #doc]
@@ -49,6 +51,7 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
         }
 
         #tower
+        #description
     }
 }
 
@@ -125,18 +128,16 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     let [values, input] =
         [Role::Value, Role::Input].map(|role| method.with_role(role).map(|it| &it.name));
     let (ok, error) = method.result_types(nacp);
-    let (send, returned) = match [Role::Input, Role::Output, Role::JobContext]
-        .map(|role| method.data_of(role))
-    {
-        _ if let Some(value) = method.watched() => (quote!(watch), quote!(Watch<#value, #error>)),
-        [Some(_), Some(item), _] => (quote!(duplex), quote!(Download<#item, #error>)),
-        [None, Some(item), _] => (quote!(download), quote!(Download<#item, #error>)),
-        [Some(_), None, _] => (quote!(upload), quote!(Upload<#ok, #error>)),
-        [None, None, Some(progress)] => (quote!(job), quote!(JobCall<#ok, #progress, #error>)),
-        [None, None, None] => (quote!(request), quote!(MethodCall<#ok, #error>)),
+    let (send, returned) = match method.kind() {
+        Kind::Call => (quote!(request), quote!(MethodCall<#ok, #error>)),
+        Kind::Job { progress } => (quote!(job), quote!(JobCall<#ok, #progress, #error>)),
+        Kind::Upload { .. } => (quote!(upload), quote!(Upload<#ok, #error>)),
+        Kind::Download { output } => (quote!(download), quote!(Download<#output, #error>)),
+        Kind::Duplex { output, .. } => (quote!(duplex), quote!(Download<#output, #error>)),
+        Kind::Watch { value } => (quote!(watch), quote!(Watch<#value, #error>)),
     };
-    let abort =
-        (service.cancels(method) && send.to_string() == "job").then(|| quote!(.abort_on_drop()));
+    let is_job = matches!(method.kind(), Kind::Job { .. });
+    let abort = (service.cancels(method) && is_job).then(|| quote!(.abort_on_drop()));
     let arguments = service.arguments(method, Side::Client);
     quote! {
         #attributes #allowed

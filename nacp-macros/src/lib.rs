@@ -8,6 +8,7 @@ mod method;
 mod parameter;
 mod server;
 mod service;
+mod typescript;
 
 use proc_macro::TokenStream;
 
@@ -31,7 +32,7 @@ use crate::service::Service;
 /// | --- | --- |
 /// | `#[nacp::service(prefix = "fs")]` | The names are `fs.size` and so on. With `""` there is no prefix. |
 /// | `#[nacp::service(cancel)]` | Drops a method at its current `await` when nobody waits for it, except in a job with a key. |
-/// | `#[nacp::service(schema)]` | Declares JSON Schemas of arguments and results. It needs the feature `schema`. |
+/// | `#[nacp::service(schema)]` | Declares JSON Schemas of arguments and results. It needs the feature `schema`. With the feature `typescript`, the client can also be printed for a page. |
 /// | `#[nacp::service(crate = path)]` | Says where `nacp` is, if it is renamed or re-exported. |
 /// | `#[nacp(name = "stat")]` on a method | Replaces the name after the prefix. |
 /// | `#[nacp(cancel)]` or `#[nacp(cancel = false)]` on a method | Overrides the service's option. |

@@ -26,6 +26,16 @@ pub(crate) struct Method {
     pub(crate) at_most: Option<Expr>,
 }
 
+/// How a method is called, with the types of what it exchanges beside its argument and its result.
+pub(crate) enum Kind<'a> {
+    Call,
+    Job { progress: &'a Type },
+    Upload { input: &'a Type },
+    Download { output: &'a Type },
+    Duplex { input: &'a Type, output: &'a Type },
+    Watch { value: &'a Type },
+}
+
 impl Method {
     pub(crate) fn parse(mut item: TraitItemFn, prefix: &str, nacp: &Path) -> Result<Self> {
         let result = check_signature(&item.sig)?.clone();
@@ -122,10 +132,19 @@ impl Method {
             .filter(|_| module.ident == "watch" && name == "Receiver")
     }
 
+    pub(crate) fn kind(&self) -> Kind<'_> {
+        match [Role::Input, Role::Output, Role::JobContext].map(|role| self.data_of(role)) {
+            _ if let Some(value) = self.watched() => Kind::Watch { value },
+            [Some(input), Some(output), _] => Kind::Duplex { input, output },
+            [None, Some(output), _] => Kind::Download { output },
+            [Some(input), None, _] => Kind::Upload { input },
+            [None, None, Some(progress)] => Kind::Job { progress },
+            [None, None, None] => Kind::Call,
+        }
+    }
+
     pub(crate) fn is_job(&self) -> bool {
-        let mut roles = self.parameters.iter().map(|it| it.role);
-        self.watched().is_some()
-            || roles.any(|role| matches!(role, Role::JobContext | Role::Input | Role::Output))
+        !matches!(self.kind(), Kind::Call)
     }
 
     /// Returns the types of success and failure: as they are written if possible, since they appear in the client's documentation.

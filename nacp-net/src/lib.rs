@@ -51,3 +51,5 @@ pub use tls::Tls;
 pub use transport::{Listener, OnRefused, Transport};
 pub use url::{Scheme, SocketUrl};
 pub use validity::Validity;
+#[cfg(feature = "ws")]
+pub use ws::{SharedPort, Upgrade};

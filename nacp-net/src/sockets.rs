@@ -20,7 +20,7 @@ use crate::transport::{Listener, Transport};
 use crate::unix;
 use crate::url::{Scheme, SocketUrl};
 #[cfg(feature = "ws")]
-use crate::ws::{Origins, WebEndpoint};
+use crate::ws::{Origins, SharedPort, WebEndpoint};
 
 /// The default transport. The scheme of an address selects the protocol:
 ///
@@ -106,6 +106,15 @@ impl Sockets {
     pub const fn unix_world_accessible(mut self, enabled: bool) -> Self {
         self.unix_world_accessible = enabled;
         self
+    }
+
+    /// Returns the origins and socket options for the WebSockets that an HTTP server accepts.
+    #[cfg(feature = "ws")]
+    pub fn shared_port(&self) -> SharedPort {
+        SharedPort {
+            origins: self.origins.clone(),
+            options: self.tcp.options.clone(),
+        }
     }
 
     #[cfg(feature = "ws")]

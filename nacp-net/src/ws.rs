@@ -4,6 +4,7 @@ mod dial;
 mod guard;
 mod origins;
 mod proxies;
+mod shared_port;
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::guard::CloseOnDrop;
 pub(crate) use self::origins::Origins;
+pub use self::shared_port::{SharedPort, Upgrade};
 use crate::channel::{Channel, Proof};
 use crate::error::TransportError;
 use crate::handshake::{Handshake, HandshakeListener};
@@ -92,12 +94,7 @@ impl WebEndpoint {
             .map(CloseOnDrop)
             .map_err(|error| match (&error, &proof.origin) {
                 // Reported like every refusal, so that the listener's owner can limit the log rate.
-                (UpgradeError::Refused { .. }, Some(origin)) => {
-                    let origin = origin.escape_debug().to_string();
-                    io::Error::other(format!(
-                        "origin `{origin:.256}` is not allowed: add it to `origins`"
-                    ))
-                }
+                (UpgradeError::Refused { .. }, Some(origin)) => foreign_origin(origin),
                 _ => into_io(error),
             })
     }
@@ -109,9 +106,8 @@ impl WebEndpoint {
         if !path.is_empty() && path != uri.path().trim_end_matches('/') {
             return Err(StatusCode::NOT_FOUND);
         }
-        let origin = request.headers().get("origin");
-        proof.origin = origin.map(|origin| String::from_utf8_lossy(origin.as_bytes()).into_owned());
-        proof.path = uri.path_and_query().map(ToString::to_string);
+        let Proof { origin, path, .. } = read_proof(request);
+        (proof.origin, proof.path) = (origin, path);
         match &proof.origin {
             Some(origin) if !self.origins.allows(origin) => Err(StatusCode::FORBIDDEN),
             _ => Ok(()),
@@ -160,6 +156,23 @@ impl Channel {
         }
         self
     }
+}
+
+/// Returns the origin and the path of an upgrade request.
+fn read_proof<B>(request: &Request<B>) -> Proof {
+    let origin = request.headers().get("origin");
+    Proof {
+        origin: origin.map(|origin| String::from_utf8_lossy(origin.as_bytes()).into_owned()),
+        path: request.uri().path_and_query().map(ToString::to_string),
+        ..Proof::default()
+    }
+}
+
+fn foreign_origin(origin: &str) -> io::Error {
+    let origin = origin.escape_debug().to_string();
+    io::Error::other(format!(
+        "origin `{origin:.256}` is not allowed: add it to `origins`"
+    ))
 }
 
 /// Unwraps I/O errors, so that TLS alerts and disconnects stay recognisable.

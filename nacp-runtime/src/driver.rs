@@ -245,6 +245,11 @@ impl Driver {
         self.spawn_tracked(self.ended.clone().run_until_cancelled_owned(task).map(drop));
     }
 
+    /// Returns [`Options::extension`], if it has this type.
+    pub fn extension<T: 'static>(&self) -> Option<&T> {
+        self.options.extension.as_ref()?.downcast_ref()
+    }
+
     /// Spawns a task that termination waits for.
     fn spawn_tracked(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.scheduler

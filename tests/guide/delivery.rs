@@ -92,9 +92,13 @@ struct Pair {
 
 impl Pair {
     async fn new(cap: usize) -> Self {
+        Self::with(cap, NApp::builder("caller")).await
+    }
+
+    async fn with(cap: usize, caller: nacp::Builder) -> Self {
         let (wire, calls) = (Wire::default(), Arc::default());
         let (worker, mut contexts) = start_worker(&wire, cap, &calls).await;
-        let caller = NApp::builder("caller")
+        let caller = caller
             .transport(wire.clone())
             .reconnect(Reconnect::OFF)
             .config(|config| config.queue_max_count(cap));
@@ -304,6 +308,24 @@ async fn a_lost_ack_causes_no_duplicate() {
     pair.reconnect().await;
     assert_eq!(pair.handled(), (1, 0));
     assert_eq!(outcomes(sends), [Ok(()); 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_most_once_replays_a_call_only_to_the_same_process() {
+    for (restarts, expected) in [(false, Ok(())), (true, Err(SessionLost))] {
+        let mut pair = Pair::with(16, NApp::builder("caller").at_most_once()).await;
+        pair.faults.down(Flow::Swallow);
+        let transmitted = pair.call("count").await;
+        pair.disconnect().await;
+        let waiting = pair.call("count").await;
+        if restarts {
+            pair.restart_worker().await;
+        } else {
+            pair.reconnect().await;
+        }
+        assert_eq!(pair.handled(), (2, 0));
+        assert_eq!(outcomes([transmitted, waiting]), [expected, Ok(())]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -14,15 +14,19 @@ impl Origins {
     }
 
     pub(super) fn allows(&self, origin: &str) -> bool {
+        self.lists(origin) || is_loopback(origin)
+    }
+
+    pub(super) fn lists(&self, origin: &str) -> bool {
         let is_named = |known: &String| {
             known == "*" || known.trim_end_matches('/').eq_ignore_ascii_case(origin)
         };
-        self.0.iter().any(is_named) || is_loopback(origin)
+        self.0.iter().any(is_named)
     }
 }
 
-/// Does not resolve names, so DNS rebinding cannot make an origin look local.
-fn is_loopback(origin: &str) -> bool {
+/// Takes an origin or a host. Does not resolve names, so DNS rebinding cannot make one look local.
+pub(super) fn is_loopback(origin: &str) -> bool {
     let Ok(uri) = origin.parse::<Uri>() else {
         return false;
     };

@@ -1,5 +1,6 @@
 //! Incoming connections and the register policy (specification, section 10).
 
+use std::io;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Weak};
@@ -33,17 +34,50 @@ impl Driver {
         let weak = Arc::downgrade(self);
         listener.on_refused(OnRefused::new(move |from, why| {
             if let Some(driver) = weak.upgrade() {
-                refused_by_listener(&driver, from, why);
+                driver.report_refusal(Some(from), why);
             }
         }));
         self.spawn(async move {
             while let Some(channel) = listener.accept().await {
                 driver.accept(channel);
-                while let Some(delay) = driver.defer_accept() {
-                    tokio::time::sleep(delay).await;
-                }
+                driver.may_accept().await;
             }
         });
+    }
+
+    /// Takes over a connection once an HTTP server has upgraded it. Like a listener, it waits while too many others have yet to register.
+    pub fn accept_upgraded(
+        self: &Arc<Self>,
+        upgrade: impl Future<Output = io::Result<Channel>> + Send + 'static,
+    ) {
+        let driver = Arc::clone(self);
+        self.spawn(async move {
+            match upgrade.await {
+                Ok(channel) => {
+                    driver.may_accept().await;
+                    driver.accept(channel);
+                }
+                Err(why) => tracing::debug!(%why, "an upgrade has failed"),
+            }
+        });
+    }
+
+    /// Counts and logs a connection that was refused before it could register. The log is limited for each address.
+    pub fn report_refusal(&self, from: Option<SocketAddr>, why: &TransportError) {
+        #[cfg(feature = "metrics")]
+        self.count_failed_handshake();
+        let source = from.map(|from| Source::address(from.ip()));
+        let door = self.refusals.door(source.unwrap_or_default());
+        if door.is_news(&why.to_string()) {
+            let from = from.map(tracing::field::display);
+            tracing::warn!(target: REFUSED, from, %why, "refused");
+        }
+    }
+
+    async fn may_accept(&self) {
+        while let Some(delay) = self.defer_accept() {
+            tokio::time::sleep(delay).await;
+        }
     }
 
     fn defer_accept(&self) -> Option<Duration> {
@@ -80,16 +114,6 @@ fn retained(authorize: &Authorize) -> Authorize {
     let auth = copy.auth.filter(|auth| auth.len() <= MAX_RETAINED_AUTH);
     copy.auth = auth.and_then(|auth| Payload::from_received(auth.as_cbor().to_vec()).ok());
     copy
-}
-
-/// Records a connection that was refused before it could register.
-fn refused_by_listener(driver: &Driver, from: SocketAddr, why: &TransportError) {
-    #[cfg(feature = "metrics")]
-    driver.count_failed_handshake();
-    let door = driver.refusals.door(Source::address(from.ip()));
-    if door.is_news(&why.to_string()) {
-        tracing::warn!(target: REFUSED, %from, %why, "refused");
-    }
 }
 
 /// Asks the policy about an app, in a task of its own.

@@ -22,6 +22,8 @@ pub struct Options {
     pub admission_policy: Option<AdmissionPolicy>,
     /// Amends each accepted connection before its source is determined, as with the client's address behind a proxy.
     pub on_accept: Option<Box<dyn Fn(Channel) -> Channel + Send + Sync>>,
+    /// A value of the layer above, which [`Driver::extension`](crate::Driver::extension) returns.
+    pub extension: Option<Box<dyn Any + Send + Sync>>,
     /// Connects a gateway to other gateways.
     pub fabric: Option<Arc<dyn Fabric>>,
     /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`](crate::Driver::restore).
@@ -55,6 +57,7 @@ impl Options {
             policy: None,
             admission_policy: None,
             on_accept: None,
+            extension: None,
             fabric: None,
             storage: None,
             hub: None,

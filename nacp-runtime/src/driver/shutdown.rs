@@ -92,6 +92,11 @@ impl Driver {
         }
     }
 
+    /// Returns whether the app has terminated.
+    pub fn has_ended(&self) -> bool {
+        self.ended.is_cancelled()
+    }
+
     /// Closes all connections at once, and fails everything that waits.
     pub fn terminate_now(self: &Arc<Self>) {
         self.drive(|state, now| state.node().terminate_now(now));

@@ -1,0 +1,269 @@
+//! Reads a JSON Schema as the type that JavaScript sends or receives. What a type cannot express, such as a pattern, is left out.
+
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+
+use crate::text::Docs;
+use crate::types::{Key, Property, Type};
+
+/// The name of the schema of `bytes::Bytes`, which describes JSON's array instead of CBOR's byte string.
+const BYTES: &str = "Bytes";
+
+/// The largest integer that arrives as a `number`.
+const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
+
+/// An array of a fixed length is a tuple up to this one.
+const MAX_TUPLE: u64 = 8;
+
+/// Which way a value travels. serde's attributes can give a type another form in each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    ToServer,
+    ToClient,
+}
+
+pub(crate) fn docs(schema: &Value) -> Docs {
+    let parts = ["title", "description"].map(|key| schema[key].as_str());
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    Docs::new(&parts.join("\n\n"), schema["deprecated"] == true)
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+impl Direction {
+    pub(crate) fn read(self, schema: &Value) -> Type {
+        if *schema == false {
+            return Type::NEVER;
+        }
+        let mut parts = Vec::from_iter(schema["$ref"].as_str().map(reference));
+        parts.extend(list(&schema["allOf"]).iter().map(|it| self.read(it)));
+        for members in ["oneOf", "anyOf"]
+            .into_iter()
+            .filter_map(|key| schema.get(key))
+        {
+            let members = list(members).iter().map(|it| (docs(it), self.read(it)));
+            parts.push(Type::documented_union(members));
+        }
+        // Beside flattened enums, a struct without fields of its own says nothing.
+        let is_bare_object = schema["type"] == "object" && self.properties(schema).is_empty();
+        if parts.is_empty() || !is_bare_object {
+            parts.insert(0, self.read_own(schema));
+        }
+        Type::intersection(parts)
+    }
+
+    /// Reads the keywords that do not combine other schemas.
+    fn read_own(self, schema: &Value) -> Type {
+        if let Some(value) = schema.get("const") {
+            return literal(value);
+        } else if let Some(values) = schema.get("enum") {
+            return Type::union(list(values).iter().map(literal));
+        }
+        match &schema["type"] {
+            Value::Array(names) => Type::union(names.iter().map(|it| self.read_as(it, schema))),
+            name @ Value::String(_) => self.read_as(name, schema),
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => Type::Unknown,
+        }
+    }
+
+    fn read_as(self, name: &Value, schema: &Value) -> Type {
+        match name.as_str().unwrap_or_default() {
+            "string" if self == Self::ToServer && schema["format"] == "date-time" => {
+                Type::union(["string", "Date"].map(Type::plain))
+            }
+            name @ ("null" | "boolean" | "string") => Type::plain(name),
+            "integer" | "number" if is_narrow(schema) => Type::plain("number"),
+            "integer" | "number" => Type::union(["number", "bigint"].map(Type::plain)),
+            "array" => self.read_array(schema),
+            "object" => self.read_object(schema),
+            _ => Type::Unknown,
+        }
+    }
+
+    fn read_array(self, schema: &Value) -> Type {
+        let first: Vec<_> = list(&schema["prefixItems"])
+            .iter()
+            .map(|it| self.read(it))
+            .collect();
+        let rest = self.read(&schema["items"]);
+        let length = schema["maxItems"]
+            .as_u64()
+            .filter(|max| *max == 0 || schema["minItems"] == *max);
+        match length {
+            Some(length) if length == first.len() as u64 => Type::Tuple(first),
+            Some(length @ ..=MAX_TUPLE) if first.is_empty() => {
+                Type::Tuple(vec![rest; length as usize])
+            }
+            Some(_) | None => Type::Array(Box::new(Type::union(first.into_iter().chain([rest])))),
+        }
+    }
+
+    fn read_object(self, schema: &Value) -> Type {
+        let mut properties = self.properties(schema);
+        if properties.is_empty() {
+            // `{}` would accept a string or a number too.
+            let is_closed = schema["additionalProperties"] == false;
+            properties.push(index(
+                "string",
+                if is_closed {
+                    Type::NEVER
+                } else {
+                    Type::Unknown
+                },
+            ));
+        }
+        Type::Object(properties)
+    }
+
+    fn properties(self, schema: &Value) -> Vec<Property> {
+        let required = list(&schema["required"]);
+        let position = |name: &str| required.iter().position(|it| it == name);
+        let mut named: Vec<_> = schema["properties"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .collect();
+        // The map's own order depends on a feature of serde_json. `required` has that of the declaration.
+        named.sort_by_key(|(name, _)| (position(name).unwrap_or(usize::MAX), *name));
+        let mut properties = Vec::new();
+        for (name, value) in named {
+            let (docs, value) = (docs(value), self.read(value));
+            let (key, value) = match position(name) {
+                Some(_) => (Key::Required(name.clone()), value),
+                // So that it also accepts `undefined` under `exactOptionalPropertyTypes`.
+                None => (
+                    Key::Optional(name.clone()),
+                    Type::union([value, Type::plain("undefined")]),
+                ),
+            };
+            properties.push(Property { key, docs, value });
+        }
+        properties.extend(self.other_properties(schema, &properties));
+        properties
+    }
+
+    /// Returns the index signature of a map, also of one that is flattened into a struct.
+    fn other_properties(self, schema: &Value, named: &[Property]) -> Option<Property> {
+        let patterns: Vec<_> = schema["patternProperties"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .collect();
+        let others = ["additionalProperties", "unevaluatedProperties"].map(|key| schema.get(key));
+        let others: Vec<_> = others
+            .into_iter()
+            .flatten()
+            .filter(|it| **it != false)
+            .collect();
+        if patterns.is_empty() && others.is_empty() {
+            return None;
+        }
+        let is_integer = |pattern: &str| [r"^\d+$", r"^-?\d+$"].contains(&pattern);
+        let is_numeric = others.is_empty() && patterns.iter().all(|(it, _)| is_integer(it));
+        let values = patterns
+            .into_iter()
+            .map(|(_, it)| it)
+            .chain(others)
+            .map(|it| self.read(it));
+        if is_numeric && named.is_empty() {
+            return Some(index("number", Type::union(values)));
+        }
+        // TypeScript applies an index signature to the named properties too, and to those of flattened enums.
+        let is_combined = ["$ref", "allOf", "oneOf", "anyOf"]
+            .iter()
+            .any(|key| schema.get(key).is_some());
+        let named = named
+            .iter()
+            .map(|it| it.value.clone())
+            .chain(is_combined.then_some(Type::Unknown));
+        Some(index("string", Type::union(values.chain(named))))
+    }
+}
+
+fn index(kind: &'static str, value: Type) -> Property {
+    let (key, docs) = (Key::Index(kind), Docs::default());
+    Property { key, docs, value }
+}
+
+fn reference(uri: &str) -> Type {
+    let Some(encoded) = uri.strip_prefix("#/$defs/") else {
+        return Type::Unknown;
+    };
+    let pointer = percent_decode_str(encoded).decode_utf8_lossy();
+    match pointer.replace("~1", "/").replace("~0", "~") {
+        name if name == BYTES => Type::plain("Uint8Array"),
+        name => Type::Named(name),
+    }
+}
+
+fn literal(value: &Value) -> Type {
+    match value {
+        Value::Null | Value::Bool(_) | Value::String(_) => Type::Plain(value.to_string()),
+        Value::Number(_) if is_safe(value) => Type::Plain(value.to_string()),
+        Value::Number(number) if !number.is_f64() => Type::Plain(format!("{number}n")),
+        Value::Number(_) | Value::Array(_) | Value::Object(_) => Type::Unknown,
+    }
+}
+
+fn is_safe(number: &Value) -> bool {
+    number
+        .as_f64()
+        .is_some_and(|it| it.abs() <= MAX_SAFE_INTEGER)
+}
+
+/// Returns whether every value is a `number` in JavaScript.
+fn is_narrow(schema: &Value) -> bool {
+    let format = schema["format"].as_str().unwrap_or_default();
+    matches!(
+        format,
+        "int8" | "int16" | "int32" | "uint8" | "uint16" | "uint32" | "float" | "double"
+    ) || (is_safe(&schema["minimum"]) && is_safe(&schema["maximum"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::types::Names;
+
+    /// Derived schemas are checked against real values in the tests of `nacp`.
+    #[test]
+    fn a_handwritten_schema_gets_a_type_that_includes_its_values() {
+        for (schema, expected) in [
+            (json!(true), "unknown"),
+            (json!(false), "never"),
+            (json!({ "type": 7, "enum": "a" }), "never"),
+            (json!({ "$ref": "https://example.org/schema" }), "unknown"),
+            (
+                json!({ "enum": [1, "a", null, u64::MAX] }),
+                r#"1 | "a" | null | 18446744073709551615n"#,
+            ),
+            (json!({ "type": "integer" }), "number | bigint"),
+            (
+                json!({ "type": "integer", "minimum": 0, "maximum": 1e15 }),
+                "number",
+            ),
+            (json!({ "type": "array" }), "unknown[]"),
+            (
+                json!({ "type": "array", "prefixItems": [{ "type": "null" }], "items": { "type": "string" } }),
+                "(null | string)[]",
+            ),
+            (
+                json!({ "type": "object", "additionalProperties": false }),
+                "{ [key: string]: never }",
+            ),
+            (
+                json!({ "allOf": [{ "type": "string" }, { "enum": ["a", "b"] }] }),
+                r#"string & ("a" | "b")"#,
+            ),
+        ] {
+            assert_eq!(
+                Direction::ToClient.read(&schema).print(&Names::new(), ""),
+                expected
+            );
+        }
+    }
+}

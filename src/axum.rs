@@ -1,0 +1,155 @@
+//! Serves an app on a route of an axum server (feature `axum`).
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Once};
+
+use axum::body::Body;
+use axum::extract::{ConnectInfo, OriginalUri, Request};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{MethodRouter, get};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use hyper_util::server::conn::auto::upgrade::downcast;
+use nacp_net::{Channel, SharedPort, Upgrade};
+use thiserror::Error;
+use tokio::net::TcpStream;
+
+use crate::NApp;
+
+/// Why an app must not be served on a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum RouteError {
+    /// Any client could connect.
+    #[error(
+        "refusing to serve a route without authentication: set a policy, or call `admit_everybody`"
+    )]
+    NoPolicy,
+    /// Any admitted client could list, read and abort the others' jobs.
+    #[error(
+        "refusing to serve a route on which users share their jobs: call `isolate_users`, or set `rights`"
+    )]
+    NoIsolation,
+    /// Any admitted client could work on the hub's jobs.
+    #[error(
+        "refusing to serve a hub on a route while any app may work on its jobs: grant `Allowed::offer` to the workers"
+    )]
+    OpenHub,
+}
+
+/// What the builder leaves for [`route`].
+pub(crate) struct Settings(pub(crate) Result<SharedPort, RouteError>);
+
+/// Returns a route on which clients connect to the app by WebSocket, over HTTP/1.1.
+///
+/// ```
+/// use nacp::NApp;
+/// use nacp::auth::Admission;
+///
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// # fn user_of(_cookies: &str) -> Option<String> { None }
+/// let app = NApp::builder("chat").isolate_users().policy_with(async |applicant| {
+///     match applicant.headers.get("cookie").and_then(user_of) {
+///         Some(user) => Admission::admit().principal(&user),
+///         None => Admission::refuse(),
+///     }
+/// });
+/// let app = app.start().await?;
+/// let router = axum::Router::new().route("/nacp", nacp::axum::route(&app)?);
+/// axum::serve(tokio::net::TcpListener::bind("127.0.0.1:8000").await?, router).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// The policy sees the request's headers, path and origin, and the client's address. That comes from `ConnectInfo<SocketAddr>`, or else
+/// from the socket of `axum::serve`, or from `X-Forwarded-For` behind [`trusted_proxies`](crate::Builder::trusted_proxies). Without any
+/// address, guesses of a credential are not throttled, and the route logs one warning.
+///
+/// | Status | Request |
+/// | --- | --- |
+/// | 400 | is no WebSocket upgrade |
+/// | 403 | comes from a page of another site than its `Host`, and [`origins`](crate::Builder::origins) does not list that. A host on loopback also allows other ports there |
+/// | 503 | arrives after the app has terminated |
+///
+/// The route keeps the app alive. axum's graceful shutdown does not wait for its connections, so call [`NApp::drain`] as well.
+///
+/// # Errors
+///
+/// Fails unless the app has a policy and either [isolation](crate::Builder::isolate_users) or [rights](crate::Builder::rights), or
+/// [admits everybody](crate::Builder::admit_everybody).
+pub fn route<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<MethodRouter<S>, RouteError> {
+    // Every builder sets them, and an app that was assembled otherwise has chosen nothing.
+    let settings = app.driver().extension::<Settings>();
+    let route = Arc::new(Route {
+        port: settings.map_or(Err(RouteError::NoPolicy), |it| it.0.clone())?,
+        app: app.clone(),
+        warning: Once::new(),
+    });
+    Ok(get(async move |request: Request| route.respond(request)))
+}
+
+struct Route {
+    app: NApp,
+    port: SharedPort,
+    /// Warns that the clients' addresses are unknown.
+    warning: Once,
+}
+
+impl Route {
+    fn respond(self: &Arc<Self>, mut request: Request) -> Response {
+        // A nested router has removed its prefix.
+        if let Some(OriginalUri(uri)) = request.extensions_mut().remove() {
+            *request.uri_mut() = uri;
+        }
+        let remote = request.extensions().get::<ConnectInfo<SocketAddr>>();
+        let (remote, driver) = (remote.map(|it| it.0), self.app.driver());
+        let response = match nacp_transport_ws::respond(&request) {
+            Ok(response) => response,
+            Err(why) => return (StatusCode::BAD_REQUEST, why.to_string()).into_response(),
+        };
+        let upgrade = match self.port.check(&request) {
+            Ok(upgrade) => upgrade,
+            Err(why) => {
+                driver.report_refusal(remote, &why);
+                return (StatusCode::FORBIDDEN, why.to_string()).into_response();
+            }
+        };
+        if driver.has_ended() {
+            return (StatusCode::SERVICE_UNAVAILABLE, "the app has terminated").into_response();
+        }
+        let (route, stream) = (Arc::clone(self), hyper::upgrade::on(&mut request));
+        driver.accept_upgraded(async move { route.finish(upgrade, stream, remote).await });
+        response.map(|()| Body::empty())
+    }
+
+    async fn finish(
+        &self,
+        upgrade: Upgrade,
+        stream: OnUpgrade,
+        remote: Option<SocketAddr>,
+    ) -> io::Result<Channel> {
+        // With the socket itself, small messages need not wait for Nagle's algorithm, which axum leaves on.
+        let mut channel =
+            match downcast::<TokioIo<TcpStream>>(stream.await.map_err(io::Error::other)?) {
+                Ok(parts) if parts.read_buf.is_empty() => {
+                    upgrade.over_tcp(parts.io.into_inner()).await?
+                }
+                Ok(_) => {
+                    return Err(io::Error::other(
+                        "the client has sent data before the upgrade",
+                    ));
+                }
+                Err(other) => upgrade.over(TokioIo::new(other)),
+            };
+        if let Some(remote) = remote {
+            channel = channel.remote(remote.to_string());
+        } else if channel.peer_address().is_none() {
+            self.warning.call_once(|| {
+                tracing::warn!("the clients' addresses are unknown, so guesses are not throttled: provide `ConnectInfo<SocketAddr>`");
+            });
+        }
+        Ok(channel)
+    }
+}

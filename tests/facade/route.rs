@@ -1,0 +1,131 @@
+//! An app on a route of an axum server.
+
+use std::future::IntoFuture as _;
+use std::net::SocketAddr;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, Extension};
+use nacp::auth::{Admission, Allowed, Applicant, Grants};
+use nacp::axum::{RouteError, route};
+use nacp::hub::HubConfig;
+use nacp::store::JobStore;
+use nacp::{Builder, NApp, RequestHeaders};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+
+use crate::support::{Outcome, within};
+
+const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n";
+
+/// Serves the app at `/api/nacp`.
+pub(crate) async fn serve(app: &NApp, wrap: fn(Router) -> Router) -> SocketAddr {
+    let router = Router::new().route("/nacp", route(app).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(axum::serve(listener, wrap(Router::new().nest("/api", router))).into_future());
+    address
+}
+
+async fn status(address: SocketAddr, headers: &str) -> String {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let request = format!("GET /api/nacp HTTP/1.1\r\nHost: chat.example\r\n{headers}\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut line = [0; 12];
+    within("a status", stream.read_exact(&mut line))
+        .await
+        .unwrap();
+    String::from_utf8_lossy(&line[9..]).into_owned()
+}
+
+#[tokio::test]
+async fn an_app_needs_a_policy_and_isolation_or_rights_unless_it_admits_everybody() -> Outcome {
+    fn policy(builder: Builder) -> Builder {
+        builder.policy_with(async |_| Admission::refuse())
+    }
+    fn rights(builder: Builder) -> Builder {
+        builder.rights(Grants::new(Allowed::default()))
+    }
+    type Case = (fn(Builder) -> Builder, Option<RouteError>);
+    let cases: [Case; 6] = [
+        (|it| it, Some(RouteError::NoPolicy)),
+        (rights, Some(RouteError::NoPolicy)),
+        (policy, Some(RouteError::NoIsolation)),
+        (|it| policy(it).isolate_users(), None),
+        (|it| rights(policy(it)), None),
+        (Builder::admit_everybody, None),
+    ];
+    for (number, (configure, expected)) in cases.into_iter().enumerate() {
+        let app = configure(NApp::builder("chat")).start().await?;
+        assert_eq!(route::<()>(&app).err(), expected, "case {number}");
+    }
+    let folder = tempfile::tempdir()?;
+    let store = JobStore::open(folder.path().join("hub"))?;
+    let hub = rights(policy(NApp::builder("hub"))).hub(store, HubConfig::new(["render"]));
+    assert_eq!(
+        route::<()>(&hub.start().await?).err(),
+        Some(RouteError::OpenHub)
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_an_upgrade_from_an_allowed_origin_reaches_a_running_app() -> Outcome {
+    let app = NApp::builder("chat").admit_everybody();
+    let app = app.origins(["https://app.example"]).start().await?;
+    let address = serve(&app, |it| it).await;
+    for (origin, expected) in [
+        ("https://chat.example", "101"),
+        ("https://app.example", "101"),
+        ("https://evil.example", "403"),
+        ("http://localhost:5173", "403"),
+    ] {
+        let headers = format!("{UPGRADE}Origin: {origin}\r\n");
+        assert_eq!(status(address, &headers).await, expected, "{origin}");
+    }
+    assert_eq!(status(address, UPGRADE).await, "101");
+    assert_eq!(status(address, "").await, "400");
+    within("the termination", app.terminate()).await;
+    assert_eq!(status(address, UPGRADE).await, "503");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_policy_sees_the_request_and_the_address_of_the_client() -> Outcome {
+    fn with_address(router: Router) -> Router {
+        router.layer(Extension(ConnectInfo(SocketAddr::from((
+            [192, 0, 2, 1],
+            1,
+        )))))
+    }
+    type Case = (fn(Router) -> Router, &'static str, &'static str);
+    let cases: [Case; 4] = [
+        (|it| it, "192.0.2.1", "127.0.0.1"),
+        (|it| it, "127.0.0.1", "192.0.2.9"),
+        (with_address, "127.0.0.1", "192.0.2.1"),
+        (with_address, "192.0.2.1", "192.0.2.9"),
+    ];
+    for (wrap, trusted, expected) in cases {
+        let (seen, mut applicants) = mpsc::unbounded_channel();
+        let policy = move |applicant: Applicant| {
+            seen.send(applicant).unwrap();
+            std::future::ready(Admission::admit().principal("ann"))
+        };
+        let app = NApp::builder("chat").policy_with(policy).isolate_users();
+        // The route keeps the app alive.
+        let app = app.trusted_proxies([trusted.parse()?]).start().await?;
+        let address = serve(&app, wrap).await;
+        drop(app);
+        let headers = RequestHeaders::new().with("Cookie", "session=7")?;
+        let headers = headers.with("X-Forwarded-For", "192.0.2.9")?;
+        let page = NApp::builder("page").start().await?;
+        let target = format!("chat@ws://{address}/api/nacp?room=1");
+        page.connect(target).http_headers(headers).await?;
+        let applicant = applicants.try_recv()?;
+        let remote: SocketAddr = applicant.remote.as_deref().unwrap().parse()?;
+        assert_eq!(remote.ip().to_string(), expected);
+        assert_eq!(applicant.headers.get("cookie"), Some("session=7"));
+        assert_eq!(applicant.proof.path.as_deref(), Some("/api/nacp?room=1"));
+    }
+    Ok(())
+}
