@@ -4,7 +4,6 @@ import { describe } from "node:test";
 
 // These come first, so that their hooks belong to the process. A file that had to wait for a top-level `await` in one of them would
 // also register its tests under the wrong parent.
-import "../src/transport/node.js";
 import "./apps.js";
 import "./browser.js";
 import { withBrowser } from "./files.js";

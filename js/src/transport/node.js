@@ -17,14 +17,30 @@ import { Deadline } from "../base/timer.js";
 export { selectProxy } from "./proxy.js";
 export { Fallback, isStandardConfigured } from "./standard.js";
 
-const ws = await import("ws").catch(() => undefined);
+let ws;
+let loadError;
 
-export const hasWs = Boolean(ws?.WebSocket);
+export let hasWs = false;
+
+/** Resolves once `ws` is loaded or found missing. A top-level `await` would keep this module out of CommonJS bundles. */
+export const ready = loadWs();
+
+async function loadWs() {
+  // Bundlers treat an import in a `try` block as optional.
+  try {
+    ws = await import("ws");
+    hasWs = Boolean(ws.WebSocket);
+  } catch (error) {
+    loadError = error;
+  }
+}
 
 /** What the package `ws` has, which Node 20 needs to dial, and every version to listen. */
 function fromWs(name) {
-  if (!ws) throw new Error("WebSocket under Node requires the package `ws`: run `npm install ws`");
-  return ws[name];
+  if (hasWs) return ws[name];
+  // esbuild's ES module bundles cannot run a CommonJS package that requires Node's modules.
+  const remedy = /^Dynamic require/.test(loadError?.message) ? "mark it as external in your bundler" : "run `npm install ws`";
+  throw new Error(`WebSocket under Node requires the package \`ws\`: ${remedy}`, { cause: loadError });
 }
 
 /** Returns a WebSocket that is connecting, and the `demote` of its channel. `onrejected` is called if the server fails the handshake. */

@@ -73,12 +73,18 @@ export function checkAddress(address) {
   throw new TypeError(`\`${shown}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : "/PATH, "}ws://… or wss://…`);
 }
 
+async function loadNode() {
+  const node = await import("./node.js");
+  await node.ready;
+  return node;
+}
+
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
 export async function dial(address, signal, security = {}) {
   checkAddress(address);
-  if (address.startsWith("tls://")) return (await import("./node.js")).dialTls(address, signal, security);
-  if (!WEB.test(address)) return (await import("./node.js")).dialTcp(address, signal, security);
-  const { socket, demote, isStandard } = createWebSocket(isNode ? await import("./node.js") : {}, address, signal, security);
+  if (address.startsWith("tls://")) return (await loadNode()).dialTls(address, signal, security);
+  if (!WEB.test(address)) return (await loadNode()).dialTcp(address, signal, security);
+  const { socket, demote, isStandard } = createWebSocket(isNode ? await loadNode() : {}, address, signal, security);
   let stream;
   if (!isStandard) socket.once("upgrade", (response) => (stream = response.socket));
   signal.addEventListener("abort", () => socket.close());
@@ -118,5 +124,5 @@ function createWebSocket(node, address, signal, security) {
 
 /** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */
 export async function listen(address, napp) {
-  return (await import("./node.js")).listen(address, napp);
+  return (await loadNode()).listen(address, napp);
 }
