@@ -11,7 +11,7 @@ const root = new URL("../", import.meta.url);
 /** Shows a page to `look`, which gets it as playwright does. */
 export async function open(html, look) {
   const server = createServer(async ({ url }, response) => {
-    const [, file] = /^\/node_modules\/nacp\/(nacp\.js|src\/\w+\/\w+\.js)$/.exec(url) ?? [];
+    const [, file] = /^\/node_modules\/nacp\/(\w+\.js|src\/\w+\/[\w-]+\.js)$/.exec(url) ?? [];
     response.setHeader("content-type", file ? "text/javascript" : "text/html");
     response.end(file ? await readFile(new URL(file, root)) : html);
   });

@@ -6,6 +6,8 @@ import { test } from "node:test";
 
 import fc from "fast-check";
 
+import { balancerPlans } from "./simulation/balancer-plan.js";
+import { BalancerWorld } from "./simulation/balancer-world.js";
 import { crowdPlans } from "./simulation/crowd-plan.js";
 import { CrowdWorld } from "./simulation/crowd-world.js";
 import { deployPlans } from "./simulation/deploy-plan.js";
@@ -27,6 +29,7 @@ for (const [subject, arbitrary, Simulation] of [
   ["crowd", crowdPlans, CrowdWorld],
   ["deploy", deployPlans, DeployWorld],
   ["watch", watchPlans, WatchWorld],
+  ["balancer", balancerPlans, BalancerWorld],
 ]) {
   test(`the ${subject} invariants hold for every seed`, async () => {
     const property = fc.asyncProperty(arbitrary, (plan) => new Simulation(plan).run());

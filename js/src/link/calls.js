@@ -147,9 +147,10 @@ export class Calls {
    * @param {unknown} error
    */
   drop(id, error) {
-    const wasSent = this.wasSent(id);
+    // A subscribe is undone by its unsubscribe.
+    const needsNotice = this.wasSent(id) && this.#byId.get(id)?.type === "request";
     this.withdraw(id, error);
-    if (!wasSent || this.#link.peer.wire < 2) return;
+    if (!needsNotice || this.#link.peer.wire < 2) return;
     this.#sender.outbox.noteNotice(id, () => this.#notices.add(id));
     this.#notices.add(id);
   }

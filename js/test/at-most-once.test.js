@@ -1,0 +1,82 @@
+// What is replayed to another instance of the server (specification, section 11), and when an error says that its request may have run.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { ClientApp } from "../src/client/client-app.js";
+import { Wire, dialled, native } from "./apps.js";
+import { ack, settled } from "./scenario.js";
+
+const rejection = (promise) => promise.then(assert.fail, (error) => error);
+const requested = (wire) => wire.heard.filter(({ type }) => type === "request" || type === "subscribe").map(({ type, meta }) => meta.target ?? type);
+
+/** Starts a client. `answer` responds to its next register with the given session. */
+function client(t) {
+  const app = new ClientApp({});
+  t.after(() => (app.server.drop("terminated"), app.close()));
+  const answer = async (session, meta) => {
+    const wire = new Wire("chat", app.app);
+    app.open = async () => wire;
+    app.networkChanged();
+    wire.answer(await wire.hearsType("register"), session, meta);
+    await settled();
+    return wire;
+  };
+  const first = answer(native("1"));
+  app.start("chat@chat");
+  return { link: app.server, first, answer };
+}
+
+test("a client replays only repeatable and untransmitted requests to another instance", async (t) => {
+  const { link, first, answer } = client(t);
+  const wire = await first;
+  const lost = [link.request("call"), link.run("job").response(), link.stream("stream").response()].map(rejection);
+  const kept = [link.run("keyed", {}, { key: "k" }).response(), link.subscribe("a:*")];
+  wire.cut();
+  kept.push(link.request("untransmitted"));
+  for (const request of kept) request.catch(() => {});
+  assert.deepEqual(requested(await answer(native("2", { instance: "2" }))), ["keyed", "subscribe", "untransmitted"]);
+  for (const { reason, mayHaveRun, message } of await Promise.all(lost)) {
+    assert.deepEqual([reason, mayHaveRun, message.endsWith("; the request may have run")], ["session-lost", true, true]);
+  }
+});
+
+test("a client replays a call to the session that it was sent to", async (t) => {
+  const { link, first, answer } = client(t);
+  const wire = await first;
+  const call = link.request("call");
+  wire.cut();
+  const next = await answer(native("1"));
+  next.answer(wire.heard.at(-1), 7);
+  assert.deepEqual([requested(next), await call], [["call"], 7]);
+});
+
+test("the main entry still replays an unacknowledged call to another instance", async () => {
+  const { caller, wire, link } = await dialled();
+  const acknowledged = rejection(link.request("acknowledged"));
+  ack(wire, wire.heard.at(-1).id);
+  link.request("call").catch(() => {});
+  wire.cut();
+  const next = await caller.dials();
+  await next.admit(native("2", { instance: "2" }));
+  assert.deepEqual([(await acknowledged).mayHaveRun, requested(next)], [true, ["call"]]);
+});
+
+test("a keyed job that is refused while it waits to be resubmitted may have run", async (t) => {
+  const { link, first, answer } = client(t);
+  await first;
+  const refused = rejection(link.run("keyed", {}, { key: "k" }).response());
+  link.drop("peer-gone");
+  await answer({}, { isOk: false, whyNotOk: "unauthorized" });
+  const { reason, mayHaveRun } = await refused;
+  assert.deepEqual([reason, mayHaveRun], ["unauthorized", true]);
+});
+
+test("a request that times out may have run only if it was transmitted", async (t) => {
+  const { link, first } = client(t);
+  const wire = await first;
+  const transmitted = rejection(link.request("call", {}, { timeout: 0 }));
+  wire.cut();
+  const errors = await Promise.all([transmitted, rejection(link.request("call", {}, { timeout: 0 }))]);
+  assert.deepEqual(errors.map(({ reason, mayHaveRun }) => [reason, mayHaveRun]), [["timeout", true], ["timeout", false]]);
+});
