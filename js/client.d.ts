@@ -21,7 +21,10 @@ export function connect(address: string | URL, options?: ConnectionOptions): Con
 
 export interface ConnectionOptions
   extends Pick<Options, "auth" | "limits" | "grace" | "ackTimeout" | "heartbeatInterval">, Pick<ConnectOptions, "httpHeaders"> {
-  /** Closes the previous connection that has this option and the same address, so that hot reloads of a module leave only one. */
+  /**
+   * Returns the open connection that was made with this option and the same address, if there is one, so that hot reloads add no links.
+   * That connection keeps its options and its user, and `close` closes it for all who hold it.
+   */
   singleton?: boolean;
   /** Receives the warnings, some of which are otherwise written to the console. */
   onwarning?: (warning: Warning) => void;

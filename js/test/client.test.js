@@ -199,11 +199,13 @@ test("the server's requests to a client are refused, except its health", async (
   assert.deepEqual(await link.request("NApp.health"), {});
 });
 
-test("a singleton closes its predecessor at the same address, and no other connection", async (t) => {
+test("a singleton is shared by those that ask for one at the same address, until it is closed", async (t) => {
   const { address } = await serve();
-  const targets = [[address, { singleton: true }], [address], [`chat@${address}`, { singleton: true }], [address, { singleton: true }]];
-  const connections = targets.map(([target, options]) => connect(t, target, options));
-  assert.deepEqual(connections.map(({ state }) => state), ["closed", "connecting", "connecting", "connecting"]);
+  const singleton = (target) => connect(t, target, { singleton: true });
+  const first = singleton(address);
+  assert.deepEqual([singleton(address), singleton(`chat@${address}`), connect(t, address)].map((each) => each === first), [true, false, false]);
+  first.close();
+  assert.equal(singleton(address).state, "connecting");
 });
 
 test("invalid arguments throw at once, and a credential that would be exposed closes the connection", async (t) => {
@@ -216,6 +218,9 @@ test("invalid arguments throw at once, and a credential that would be exposed cl
     assert.throws(() => nacp.connect(address, options), { name: "TypeError", message });
   }
   assert.throws(() => nacp.callMethod(Promise.resolve(), "Chat.post"), { name: "TypeError", message: /needs a connection or a link/ });
+  const idle = nacp.connect("/nacp");
+  await assert.rejects(idle.request("a", {}, { key: "k" }), { name: "TypeError", message: /unknown option `key`/ });
+  assert.throws(() => nacp.downloadMethod(idle, "a")({}, AbortSignal.abort()), { name: "TypeError", message: /must be a plain object/ });
   const warnings = [];
   const connection = connect(t, "chat@ws://host.invalid", { auth: "token", onwarning: ({ reason }) => warnings.push(reason) });
   await assert.rejects(connection.request("echo"), { reason: "terminated" });

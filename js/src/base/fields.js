@@ -12,15 +12,22 @@ const MAX_WARNINGS = 64;
 const unknownNames = (given, known) => Object.keys(given).filter((name) => !known.includes(name));
 
 /**
+ * @param {unknown} value
+ * @returns {value is object}
+ */
+export function isPlainObject(value) {
+  // Not compared with `Object.prototype`, which each realm has its own of.
+  return typeof value === "object" && value !== null && !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value);
+}
+
+/**
  * Throws a `TypeError` unless `given` is a plain object with only known fields.
  * @param {string} what What a field is called in the error.
  * @param {unknown} given
  * @param {string[]} known
  */
 export function checkFields(what, given, known) {
-  // Not compared with `Object.prototype`, which each realm has its own of.
-  const isPlain = typeof given === "object" && given !== null && !Object.getPrototypeOf(Object.getPrototypeOf(given) ?? given);
-  if (!isPlain) throw new TypeError(`expected a plain object with any ${what} of ${known.join(", ")}`);
+  if (!isPlainObject(given)) throw new TypeError(`expected a plain object with any ${what} of ${known.join(", ")}`);
   const [name] = unknownNames(given, known);
   if (name !== undefined) throw new TypeError(`unknown ${what} \`${name}\`: expected one of ${known.join(", ")}`);
 }

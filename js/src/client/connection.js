@@ -14,7 +14,7 @@ import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 
 const OPTIONS = ["auth", "httpHeaders", "singleton", "onwarning", "limits", "grace", "ackTimeout", "heartbeatInterval"];
 
-/** @type {Map<string, Connection>} The open connections with the option `singleton`, by address. */
+/** @type {Map<string, Connection>} The connections with the option `singleton`, by address. */
 const singletons = new Map();
 
 /**
@@ -25,7 +25,12 @@ export function connect(address, options = {}) {
   const target = address instanceof URL ? address.href : address;
   if (typeof target !== "string" || target.trim() === "") throw new TypeError("the address must be a path such as `/nacp`, or a URL");
   checkFields("option", options, OPTIONS);
-  return new Connection(target, options);
+  const { singleton, ...rest } = options;
+  if (!singleton) return new Connection(target, rest);
+  const known = singletons.get(target);
+  const connection = known && known.state !== "closed" ? known : new Connection(target, rest);
+  singletons.set(target, connection);
+  return connection;
 }
 
 class Connection {
@@ -36,26 +41,30 @@ class Connection {
   /** @type {(() => void) | undefined} */
   #unwatchPage;
   #reported;
-  #target;
   #app;
 
   /**
    * @param {string} target
    * @param {import("../../client.js").ConnectionOptions} options
    */
-  constructor(target, { httpHeaders, singleton, onwarning, ...options }) {
+  constructor(target, { httpHeaders, onwarning, ...options }) {
     const { app: name, addresses } = parseTarget(target);
     if (options.auth !== undefined && name === undefined) {
       throw new TypeError("`auth` is sent only to a server that the address names: write it as in `chat@/nacp`");
     }
-    this.#target = target;
     const app = (this.#app = new ClientApp(options));
     this.#reported = app.state;
     app.onwarning = onwarning;
     app.onchange = () => queueMicrotask(() => this.#report());
     // A relative address remains only where there is no page, as in server rendering.
-    if (addresses.some(isRelative)) app.stayIdle();
-    else this.#start(addresses, { httpHeaders, singleton });
+    if (addresses.some(isRelative)) {
+      app.stayIdle();
+      return;
+    }
+    addresses.forEach(checkAddress);
+    checkHeadersOption(httpHeaders);
+    this.#unwatchPage = watchPageEnd(() => this.close());
+    app.start(target, httpHeaders);
   }
 
   get state() {
@@ -76,7 +85,8 @@ class Connection {
   };
 
   /** @type {Declared["request"]} */
-  async request(name, argument, options) {
+  async request(name, argument, options = {}) {
+    checkFields("option", options, ["timeout", "headers", "signal"]);
     return this.#link.request(name, argument, readable(options));
   }
 
@@ -111,28 +121,12 @@ class Connection {
 
   close() {
     this.#unwatchPage?.();
-    if (singletons.get(this.#target) === this) singletons.delete(this.#target);
     return (this.#closed ??= this.#app.close());
   }
 
   /** @returns {any} The inferred types of `link.js` lack the options that have no default. */
   get #link() {
     return this.#app.server;
-  }
-
-  /**
-   * @param {string[]} addresses
-   * @param {import("../../client.js").ConnectionOptions} options
-   */
-  #start(addresses, { httpHeaders, singleton }) {
-    addresses.forEach(checkAddress);
-    checkHeadersOption(httpHeaders);
-    if (singleton) {
-      singletons.get(this.#target)?.close();
-      singletons.set(this.#target, this);
-    }
-    this.#unwatchPage = watchPageEnd(() => this.close());
-    this.#app.start(this.#target, httpHeaders);
   }
 
   #report() {

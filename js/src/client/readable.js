@@ -1,6 +1,7 @@
 // @ts-check
 // The options by which a request sends and receives its values in the forms that JSON has.
 
+import { isPlainObject } from "../base/fields.js";
 import { CONVERT } from "../link/link.js";
 import { toSendable } from "./values.js";
 
@@ -14,7 +15,7 @@ const READABLE = { "nacp-form": "readable" };
  * @returns {Options}
  */
 export function readable(options = /** @type {Options} */ ({})) {
-  if (typeof options !== "object" || options === null) throw new TypeError("the options of a request must be an object");
+  if (!isPlainObject(options)) throw new TypeError("the options of a request must be a plain object, such as `{ signal }`");
   return { ...options, headers: withForm(options.headers), [CONVERT]: toSendable };
 }
 
