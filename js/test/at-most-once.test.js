@@ -11,7 +11,7 @@ const rejection = (promise) => promise.then(assert.fail, (error) => error);
 const requested = (wire) => wire.heard.filter(({ type }) => type === "request" || type === "subscribe").map(({ type, meta }) => meta.target ?? type);
 
 /** Starts a client. `answer` responds to its next register with the given session. */
-function client(t) {
+function client(t, firstSession = native("1")) {
   const app = new ClientApp({});
   t.after(() => (app.server.drop("terminated"), app.close()));
   const answer = async (session, meta) => {
@@ -22,7 +22,7 @@ function client(t) {
     await settled();
     return wire;
   };
-  const first = answer(native("1"));
+  const first = answer(firstSession);
   app.start("chat@chat");
   return { link: app.server, first, answer };
 }
@@ -49,6 +49,14 @@ test("a client replays a call to the session that it was sent to", async (t) => 
   const next = await answer(native("1"));
   next.answer(wire.heard.at(-1), 7);
   assert.deepEqual([requested(next), await call], [["call"], 7]);
+});
+
+test("11.3.4: a client does not replay a call to a foreign app whose session no sentinel can confirm", async (t) => {
+  const { link, first, answer } = client(t, {});
+  const wire = await first;
+  const lost = rejection(link.request("call"));
+  wire.cut();
+  assert.deepEqual([requested(await answer({})), (await lost).reason], [["subscribe"], "session-lost"]);
 });
 
 test("the main entry still replays an unacknowledged call to another instance", async () => {

@@ -201,6 +201,11 @@ export class Calls {
     return this.#byId.get(id)?.isAtMostOnce === true && this.#sender.outbox.wasSent(id);
   }
 
+  /** Ends the at-most-once requests that were transmitted. */
+  failSpent() {
+    for (const id of [...this.#byId.keys()]) if (this.isSpent(id)) this.#sender.outbox.take(id, "session-lost");
+  }
+
   /**
    * Ends the calls that the peer's previous session has received, or may have run. The others are replayed.
    * @param {boolean} isSameInstance Whether the peer's process has survived.

@@ -642,6 +642,8 @@ export class Link {
       if (theirs.instance !== before.instance) this.#displaced = { link: before.link, instance: before.instance };
       this.#startAnew(theirs.instance === before.instance, this.#responder.served);
     }
+    // Nothing can show that a foreign app has kept its session (specification, rule 11.3.4).
+    if (!isUnchanged && !this.isNative && !this.#sentinel.isSet) this.#calls.failSpent();
     if (!isUnchanged) this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
     greet?.();
     // Whoever was dialled waits, so that the two take turns.
