@@ -102,6 +102,6 @@ test(`objects have the methods and required properties that ${LATEST} declares`,
 test("the declarations accept every released signature and typed program, the current programs and the README's", () => {
   const signatures = RELEASES.map((release) => [`released-${release}.ts`, programUsing(parse(recorded(release, "nacp.d.ts")))]);
   const programs = ["types.ts", "typed-api.ts"].map((name) => [`released-${name}`, recorded(LATEST, name).replace(LIFTED, "")]);
-  const readme = ["readme.ts", /```ts\n(.*?)```/s.exec(readFileSync(path("../README.md"), "utf8"))[1]];
-  assert.deepEqual(compile(Object.fromEntries([...signatures, ...programs, readme])), []);
+  const readme = Array.from(readFileSync(path("../README.md"), "utf8").matchAll(/```ts\n(.*?)```/gs), ([, text], n) => [`readme-${n}.ts`, text]);
+  assert.deepEqual(compile(Object.fromEntries([...signatures, ...programs, ...readme])), []);
 });
