@@ -41,6 +41,7 @@ modules! {
     "src/jobs/abandon.js",
     "src/jobs/batches.js",
     "src/jobs/job.js",
+    "src/jobs/leave.js",
     "src/jobs/parts.js",
     "src/jobs/reopening.js",
     "src/jobs/run.js",
