@@ -224,7 +224,7 @@ struct DeliveryGuide;
 #[doc = include_str!("../docs/guide/http-proxy.md")]
 struct ProxyGuide;
 
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "axum", feature = "typescript"))]
 #[doc = include_str!("../docs/guide/web.md")]
 struct WebGuide;
 

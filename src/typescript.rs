@@ -86,6 +86,7 @@ impl<T: 'static> WithoutSchema for Probe<T> {
     fn shape(&self, written: &str) -> Shape {
         match TypeId::of::<T>() {
             id if id == TypeId::of::<Untyped>() => Shape::NEVER,
+            id if id == TypeId::of::<bytes::Bytes>() => Shape::of::<Vec<u8>>(),
             id if id == TypeId::of::<Payload>() => {
                 Shape::unknown("the method sends values of any type")
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 
-use crate::schema::{Direction, docs};
+use crate::schema::{Bytes, Direction, docs};
 use crate::service::{Shape, Source};
 use crate::text::{Docs, Namespace, remark};
 use crate::types::{Names, Type};
@@ -27,7 +27,7 @@ impl Definitions {
             Direction::ToClient => settings.for_serialize().into_generator(),
         };
         // The first type of a name keeps it, so no other can be mistaken for this one.
-        drop(generator.subschema_for::<bytes::Bytes>());
+        drop(generator.subschema_for::<Bytes>());
         Self {
             direction,
             generator,

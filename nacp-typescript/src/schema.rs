@@ -1,13 +1,13 @@
 //! Reads a JSON Schema as the type that JavaScript sends or receives. What a type cannot express, such as a pattern, is left out.
 
+use std::borrow::Cow;
+
 use percent_encoding::percent_decode_str;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::Value;
 
 use crate::text::Docs;
 use crate::types::{Key, Property, Type};
-
-/// The name of the schema of `bytes::Bytes`, which describes JSON's array instead of CBOR's byte string.
-const BYTES: &str = "Bytes";
 
 /// The largest integer that arrives as a `number`.
 const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
@@ -20,6 +20,23 @@ const MAX_TUPLE: u64 = 8;
 pub(crate) enum Direction {
     ToServer,
     ToClient,
+}
+
+/// Stands in for `bytes::Bytes`, whose own schema describes JSON's array instead of CBOR's byte string.
+pub(crate) struct Bytes;
+
+impl JsonSchema for Bytes {
+    fn schema_name() -> Cow<'static, str> {
+        "Bytes".into()
+    }
+
+    fn schema_id() -> Cow<'static, str> {
+        "bytes::Bytes".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        true.into()
+    }
 }
 
 pub(crate) fn docs(schema: &Value) -> Docs {
@@ -193,7 +210,7 @@ fn reference(uri: &str) -> Type {
     };
     let pointer = percent_decode_str(encoded).decode_utf8_lossy();
     match pointer.replace("~1", "/").replace("~0", "~") {
-        name if name == BYTES => Type::plain("Uint8Array"),
+        name if name == Bytes::schema_name() => Type::plain("Uint8Array"),
         name => Type::Named(name),
     }
 }

@@ -1,4 +1,4 @@
-// Uses the client of the services in `tests/facade/typescript`. `check.js` runs it.
+// Uses the client of the services in `tests/web/typescript`. `check.js` runs it.
 
 import { connect } from "nacp/client";
 

@@ -10,11 +10,12 @@ use nacp::axum::{RouteError, route};
 use nacp::hub::HubConfig;
 use nacp::store::JobStore;
 use nacp::{Builder, NApp, RequestHeaders};
+use nacp_test_support::deadline::within;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-use crate::support::{Outcome, within};
+use crate::Outcome;
 
 const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n";
 

@@ -12,8 +12,8 @@ use tokio::process::Command;
 
 use self::chat::{Chat as _, ChatClient};
 use self::values::{Values as _, ValuesClient};
+use crate::Outcome;
 use crate::route::serve;
-use crate::support::Outcome;
 
 #[test]
 fn a_service_is_printed_with_its_kinds_types_and_comments() {
