@@ -190,7 +190,7 @@ test("4.8.4: the messages of the apps behind a gateway defer the timeout of the 
   assert.equal(await run(60, (second) => second <= 45 && talk(wire)), 55);
 });
 
-test("9.2.1: the repeat of an answered introduction causes no replay until the ACK timeout", async (t) => {
+test("9.2.1: the repeat of an answered introduction causes no replay for 5 s", async (t) => {
   const world = await relayed(t);
   let latest;
   /** Returns the number of its responses, and how often the request has been sent by then. */
@@ -203,10 +203,10 @@ test("9.2.1: the repeat of an answered introduction causes no replay until the A
   store(world);
   assert.deepEqual([await introduce(latest), await introduce(latest)], [[0, 1], [0, 1]]);
   assert.deepEqual([await introduce("lost"), await introduce()], [[1, 2], [1, 3]]);
-  assert.equal(await world.run(30), 10);
-  world.wire.answer(introductions(world.wire).at(-1), NATIVE);
-  await world.advance(0);
-  assert.deepEqual(await introduce(latest), [1, 5]);
+  await world.advance(4999);
+  assert.deepEqual(await introduce(latest), [0, 3]);
+  await world.advance(1);
+  assert.deepEqual(await introduce(latest), [1, 4]);
 });
 
 test("9.2.1: only the retry of an unanswered introduction is marked as a repeat", async (t) => {

@@ -18,6 +18,8 @@ const DELAYS = [1000, 2000, 4000, 10_000];
 const EAGER_DELAYS = [100, 200, 400, 800, 1600, 3200, 4000];
 /** On a slow connection, the response to one introduction arrives after several more were sent. */
 const MAX_SENT = 16;
+/** A repeat that arrives so many milliseconds after this app's response probably means that it was lost. */
+const CROSSING = 5000;
 
 export class Introduction {
   /** @type {Sent[]} The latest introductions, all sent through `uplink`. Only their responses count. */
@@ -29,14 +31,14 @@ export class Introduction {
   #newest;
   /** @type {{ messages: Message[], account: import("../base/memory.js").Account } | undefined} */
   #early;
+  /** @type {{ covers: string, sentAt: number } | undefined} This app's last response, and the app's last introduction that it covers. */
+  #response;
 
   /** @type {Uplink | undefined} The gateway of the latest introduction. */
   uplink;
   /** @type {Uplink | undefined} The gateway through which the app has introduced itself since then. */
   retryBy;
   isUnanswered = false;
-  /** @type {string | undefined} The app's last introduction that a response of this app covers, since the link was last lost. */
-  respondedTo;
   /** Whether the app has introduced itself with an unknown link since it was last online. */
   isInDoubt = false;
   /** @type {Uplink | undefined} The gateway through which this app has answered the app's own introduction, until the link is online. */
@@ -59,7 +61,7 @@ export class Introduction {
     this.isUnanswered = false;
     this.noRoute = new WeakSet();
     this.admittedBy = new WeakSet();
-    this.refusal = this.retryBy = this.respondedTo = undefined;
+    this.refusal = this.retryBy = this.#response = undefined;
   }
 
   /**
@@ -81,15 +83,21 @@ export class Introduction {
     return this.isUnanswered && this.uplink === uplink ? this.#sent.at(-1)?.id : undefined;
   }
 
+  /** @param {string} id */
+  respondedTo(id) {
+    this.#response = { covers: id, sentAt: performance.now() };
+  }
+
   /**
-   * Returns whether an introduction of the app repeats one that has been answered, and then counts it as answered too.
+   * Returns whether an introduction of the app repeats one whose response may be on its way. That response then covers it too.
    * @param {string} id
    * @param {unknown} repeats
    */
   takeRepeat(id, repeats) {
-    const isAnswered = repeats !== undefined && repeats === this.respondedTo;
-    if (isAnswered) this.respondedTo = id;
-    return isAnswered;
+    const response = this.#response;
+    if (!response || repeats !== response.covers || performance.now() - response.sentAt >= CROSSING) return false;
+    response.covers = id;
+    return true;
   }
 
   /**

@@ -283,7 +283,7 @@ export class Router {
     const kept = isWithin(payload, MAX_INTRODUCTION_BYTES) ? payload : {};
     const accept = () => this.#accept(uplink, { id, from, t, payload: kept }, peer);
     const link = this.#napp.links.get(from);
-    // A retry that has crossed our response would make us send everything twice. If the response was lost, the ACK timeout recovers.
+    // On a long route a retry crosses our response, and a replay would send everything twice.
     const wouldReplay = link?.channel?.gateway === uplink.gateway && link.knows(peer) && link.awaitsAck;
     if (wouldReplay && this.#introductions.get(link)?.takeRepeat(id, payload.repeats)) return;
     const isExpected = link && !this.#needsAdmission(link) && (this.wants(link) || this.#introductions.get(link)?.isUnanswered);
@@ -383,8 +383,7 @@ export class Router {
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
     const respond = () => {
-      introduction.respondedTo = id;
-      this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
+      if (this.#respond(uplink, from, { parentId: id, isOk: true }, describe())) introduction.respondedTo(id);
     };
     if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
@@ -594,17 +593,19 @@ export class Router {
    * @param {object} payload
    */
   #respond(uplink, to, meta, payload) {
-    this.#send(uplink, this.#napp.message("response", to, { ...meta, kind: "ability" }, payload));
+    return this.#send(uplink, this.#napp.message("response", to, { ...meta, kind: "ability" }, payload));
   }
 
   /**
-   * Drops the message if the connection is congested; introductions are retried.
+   * Drops the message and returns `false` if the connection is congested; introductions are retried.
    * @param {Uplink} uplink
    * @param {object} message
    */
   #send({ handshakes }, message) {
     const chunk = Math.min(FULL, this.#napp.limits.chunkSize);
-    if (handshakes.unsent < FULL) for (const frame of frames(this.#napp.encode(message), chunk)) handshakes.send(frame);
+    if (handshakes.unsent >= FULL) return false;
+    for (const frame of frames(this.#napp.encode(message), chunk)) handshakes.send(frame);
+    return true;
   }
 
   /**

@@ -1,7 +1,10 @@
 //! An app that talks is slow, not dead (specification, 4.8.4 to 4.8.6).
 
 use nacp_link::{Config, OverflowPolicy};
-use nacp_test_support::link::{ACCEPTOR, Bottleneck, DIALLER, Hand, Serve, World, id, quiet, secs};
+use nacp_test_support::link::{
+    ACCEPTOR, Bottleneck, DIALLER, Hand, Serve, World, id, ms, quiet, secs,
+};
+use serde_json::json;
 
 /// Returns when the link goes offline, if its app never acknowledges a signal, but does every later one until `last` seconds.
 fn offline_at(config: Config, hand: fn(&mut World, usize, &str) -> Hand, last: u64) -> u128 {
@@ -159,4 +162,30 @@ fn an_introduction_that_waits_behind_a_burst_does_not_cut_the_gateway_off() {
     for of in ["b", "g"] {
         assert_eq!(world.changes(0, of), [(0, "online")], "the link to {of}");
     }
+}
+
+#[test]
+fn a_repeated_introduction_causes_a_replay_only_once_the_response_is_five_seconds_old() {
+    let mut world = World::with([quiet("a")]);
+    let (gateway, app) = (world.chosen(0, "g", true), world.native(0, "b"));
+    app.hang_up(&mut world);
+    world.signal(0, "b", "waiting");
+    let mut session: serde_json::Value = app.info().native.unwrap().to_payload().decode().unwrap();
+    let mut sent = Vec::new();
+    for (number, millis) in [0, 1_000, 4_999, 5_000].into_iter().enumerate() {
+        world.advance_to(ms(millis));
+        let (mark, own) = (world.mark(), format!("introduction-{number}"));
+        let meta = json!({ "kind": "ability", "target": "NApp.introduce" });
+        let message =
+            json!({ "type": "request", "id": own, "from": "b", "meta": meta, "payload": session });
+        gateway.say_json(&mut world, message);
+        world.run();
+        sent.push(
+            gateway
+                .heard_since(&world, mark)
+                .contains(&"signal waiting"),
+        );
+        session["repeats"] = own.into();
+    }
+    assert_eq!(sent, [true, false, false, true]);
 }

@@ -13,6 +13,9 @@ const PAUSES: [u64; 4] = [1, 2, 4, 10];
 /// The introductions that are remembered. On a slow connection, retries follow before the first response arrives.
 const MAX_SENT: usize = 16;
 
+/// A repeat that arrives later than this after our response probably means that it was lost.
+const CROSSING: Duration = Duration::from_secs(5);
+
 /// The instance that sent an introduction, and the time on its clock.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stamp {
@@ -56,8 +59,8 @@ pub(crate) struct Introduction {
     no_route: Vec<LinkKey>,
     /// The app's newest introduction.
     received: Option<Stamp>,
-    /// The app's last introduction that a response of ours covers, since the link was last lost.
-    responded_to: Option<Box<MessageId>>,
+    /// The app's last introduction that a response of ours covers, and when we sent that.
+    response: Option<Box<(MessageId, Instant)>>,
 }
 
 impl Introduction {
@@ -189,12 +192,25 @@ impl Introduction {
         self.sent.back().filter(|_| is_repeat).map(|sent| &sent.id)
     }
 
-    pub(crate) fn responded_to(&mut self, introduction: &MessageId) {
-        self.responded_to = Some(Box::new(introduction.clone()));
+    pub(crate) fn responded_to(&mut self, introduction: &MessageId, now: Instant) {
+        self.response = Some(Box::new((introduction.clone(), now)));
     }
 
-    pub(crate) fn has_responded_to(&self, introduction: &MessageId) -> bool {
-        self.responded_to.as_deref() == Some(introduction)
+    /// Returns whether the app's introduction `repeats` one whose response may be on its way. That response then covers it too.
+    pub(crate) fn take_repeat(
+        &mut self,
+        id: &MessageId,
+        repeats: &MessageId,
+        now: Instant,
+    ) -> bool {
+        let Some((covered, sent)) = self.response.as_deref_mut() else {
+            return false;
+        };
+        let has_crossed = covered == repeats && now.saturating_duration_since(*sent) < CROSSING;
+        if has_crossed {
+            *covered = id.clone();
+        }
+        has_crossed
     }
 
     /// Returns whether the app's introduction through this gateway crosses one of ours, whose response would choose another.

@@ -126,9 +126,14 @@ impl Node {
         let Some((key, link)) = self.links.find_mut(app) else {
             return self.admit_introduced(introduced);
         };
-        if introduced.has_crossed_response_of(link) {
-            link.session_mut().introduction_mut().responded_to(id);
-        } else if link.own_peer().is_some() {
+        // On a long route a retry crosses our response, and a replay would send everything twice.
+        if let Some(repeats) = &introduced.repeats
+            && introduced.would_replay(link)
+            && (link.session_mut().introduction_mut()).take_repeat(id, repeats, self.out.now())
+        {
+            return;
+        }
+        if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
         } else if self.is_introducing(key) && !self.always_asks(key) {
@@ -217,7 +222,7 @@ impl Node {
             if let Some(link) = self.links.get_mut(key) {
                 link.session_mut()
                     .introduction_mut()
-                    .responded_to(&introduced.id);
+                    .responded_to(&introduced.id, self.out.now());
             }
         }
     }
@@ -419,12 +424,9 @@ impl Introduced {
         }
     }
 
-    /// Returns whether this repeats an introduction whose response is on its way, so that a replay would only double the link's
-    /// records. If that response was lost instead, their ACK timeout recovers.
-    fn has_crossed_response_of(&self, link: &Link) -> bool {
-        let introduction = link.session().introduction();
-        (self.repeats.as_ref()).is_some_and(|id| introduction.has_responded_to(id))
-            && link.state() == LinkState::Online
+    /// Returns whether this would change nothing for the link, except to send its unacknowledged records again.
+    fn would_replay(&self, link: &Link) -> bool {
+        link.state() == LinkState::Online
             && link.gateway() == Some(self.gateway)
             && link.session().matches(&self.native)
             && link.outbound().awaits_ack()
