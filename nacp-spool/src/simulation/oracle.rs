@@ -71,6 +71,8 @@ pub(super) struct Oracle {
     /// A disk that refuses writes, or a damaged slot, lifts the bound on repeats. One that fails reads can change the order.
     pub(super) has_had_disk_fault: bool,
     pub(super) has_had_read_fault: bool,
+    /// Whether a write of the tally may have been refused or destroyed (19.6.6).
+    pub(super) may_have_lost_tally: bool,
     damaged: BTreeSet<usize>,
     pub(super) reached: BTreeSet<&'static str>,
 }
@@ -93,6 +95,7 @@ impl Oracle {
             has_had_stale_tally: false,
             has_had_disk_fault: false,
             has_had_read_fault: false,
+            may_have_lost_tally: false,
             damaged: BTreeSet::new(),
             reached: BTreeSet::new(),
         }
@@ -413,12 +416,12 @@ impl Oracle {
             stores,
             vanished,
         } = loaded.expect("19.6.1 the spool does not open");
-        let may_be = self.has_lost_file || self.has_had_disk_fault || !self.damaged.is_empty();
+        let may_be = self.has_lost_file || self.may_have_lost_tally || !self.damaged.is_empty();
         assert!(
             vanished == 0 || may_be,
             "19.6.6 the tally is too high: by {vanished}"
         );
-        self.has_had_stale_tally |= vanished > 0 && self.has_had_disk_fault;
+        self.has_had_stale_tally |= vanished > 0 && self.may_have_lost_tally;
         let mut found = [Vec::new(), Vec::new()];
         for (_, mut store) in stores {
             for (queue, found) in [&mut store.calls, &mut store.dead]

@@ -187,9 +187,11 @@ impl World {
         change(faults);
         self.oracle.has_had_read_fault |=
             faults.failing_reads > 0 || faults.forbidden.is_some() || faults.bad_byte.is_some();
-        self.oracle.has_had_disk_fault |= faults.capacity.is_some()
+        let refuses_writes = faults.capacity.is_some()
             || faults.is_read_only
             || faults.failing_syncs + faults.failing_writes > 0;
+        self.oracle.has_had_disk_fault |= refuses_writes;
+        self.oracle.may_have_lost_tally |= refuses_writes;
     }
 
     /// Opens the spool, which a faulty disk may prevent.
