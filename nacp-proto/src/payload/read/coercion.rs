@@ -57,7 +57,12 @@ pub(super) fn millis_wanted() -> u32 {
 
 /// Observes each error message as it is created.
 pub(super) fn observe(message: &str) {
-    if message.ends_with("Z\", expected i64") {
+    let quoted = message.strip_suffix("Z\", expected i64");
+    // The end of every text from `iso_date`.
+    let is_date = quoted
+        .and_then(|it| it.as_bytes().last_chunk())
+        .is_some_and(|time| matches!(time, [b'T', _, _, b':', _, _, b':', _, _, b'.', _, _, _]));
+    if is_date {
         MILLIS_WANTED.set(millis_wanted().wrapping_add(1));
     }
 }

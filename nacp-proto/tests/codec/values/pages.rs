@@ -408,6 +408,18 @@ fn epoch_millis_keeps_its_value_beside_a_value_that_is_coerced() {
 }
 
 #[test]
+fn text_that_an_integer_refuses_is_not_mistaken_for_a_date() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Id {
+        Number(i64),
+        Text(String),
+    }
+    let sent = Js::Array(vec![Js::Text("XYZ".into()), Js::Date(MILLIS)]);
+    assert_eq!(buffered(sent), Ok((Id::Text("XYZ".into()), time(MILLIS))));
+}
+
+#[test]
 fn an_error_behind_a_date_names_the_actual_fault() {
     let sent = Js::Array(vec![Js::Date(MILLIS), Js::Bool(true)]);
     let fault = "[1]: invalid type: boolean `true`, expected u8";
