@@ -73,6 +73,9 @@ pub(crate) struct Settings(pub(crate) Result<SharedPort, RouteError>);
 /// | 403 | comes from a page of another site than its `Host`, and [`origins`](crate::Builder::origins) does not list that. A host on loopback also allows other ports there |
 /// | 503 | arrives after the app has terminated |
 ///
+/// The check of the origin ignores its scheme, and does not prevent DNS rebinding. So an app that admits clients without a credential
+/// is open to every site that its users visit, unless a layer checks `Host`.
+///
 /// The route keeps the app alive. axum's graceful shutdown does not wait for its connections, so call [`NApp::drain`] as well.
 ///
 /// # Errors

@@ -16,10 +16,13 @@
 //! and fails with a [`CallError`](crate::CallError).
 
 mod client;
+mod features;
 mod job;
 #[doc(hidden)]
 pub mod source_error;
 
+#[doc(hidden)]
+pub use features::{if_tower, if_typescript};
 pub use nacp_runtime::{
     DetachedCall, Download, MethodCall, ServiceError, Source, Untyped, Upload, Watch,
 };

@@ -25,8 +25,9 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
         .into_iter()
         .filter_map(|(name, code)| is_free(name).then_some(code));
     let methods = service.methods.iter().map(|it| method(service, it));
-    let tower = cfg!(feature = "tower").then(|| tower(nacp, &client));
-    let description = (cfg!(feature = "typescript") && service.has_schemas)
+    let tower = tower(nacp, &client);
+    let description = service
+        .has_schemas
         .then(|| crate::typescript::generate(service, &client));
     // A program that only serves uses none of this.
     quote! {
@@ -50,8 +51,9 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
             }
         }
 
-        #tower
-        #description
+        // This crate's own features would also follow the build-dependencies on `nacp`.
+        #nacp::service::if_tower! { #tower }
+        #nacp::service::if_typescript! { #description }
     }
 }
 

@@ -15,12 +15,14 @@ pub(crate) fn generate(service: &Service, client: &Ident) -> TokenStream {
     let (docs, allowed) = (docs(&service.item.attrs), allowed(&service.item.attrs));
     let methods = service.methods.iter().map(|it| method(service, it));
     quote! {
-        // The structs of arguments are never built, and a service may have no type that lacks a schema.
-        #[allow(dead_code, unused_imports)]
+        // The structs of arguments are never built.
+        #[allow(dead_code)]
         #allowed
         impl #nacp::typescript::Services for #client {
             fn services() -> ::std::vec::Vec<#nacp::typescript::generated::Service> {
-                use #nacp::typescript::generated::{self as __typescript, WithoutSchema as _};
+                use #nacp::typescript::generated::{self as __typescript, WithoutSchema as __WithoutSchema};
+                // The import is otherwise unused if every type has a schema.
+                let _ = <__typescript::Probe<()> as __WithoutSchema>::shape;
                 let __service = __typescript::Service::new(#name).docs(#docs);
                 #(#methods)*
                 ::std::vec![__service]

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
+use serde_json::Value;
 
-use crate::schema::{Bytes, Direction, docs};
+use crate::schema::{Bytes, Direction, Reader, docs};
 use crate::service::{Shape, Source};
 use crate::text::{Docs, Namespace, remark};
 use crate::types::{Names, Type};
@@ -39,7 +40,10 @@ impl Definitions {
     /// Returns the type of a shape, and adds the definitions that it needs.
     pub(crate) fn add(&mut self, shape: &Shape) -> Type {
         let root = match &shape.0 {
-            Source::Schema(schema) => self.direction.read(schema(&mut self.generator).as_value()),
+            Source::Schema(schema) => {
+                let schema = schema(&mut self.generator);
+                self.read(schema.as_value())
+            }
             Source::Bytes => Type::plain("Uint8Array"),
             Source::Never => Type::NEVER,
             Source::Unknown { reason } => Type::Plain(format!("unknown {}", remark(reason))),
@@ -49,12 +53,21 @@ impl Definitions {
             if !self.used.contains_key(&name)
                 && let Some(schema) = self.generator.definitions().get(&name)
             {
-                let definition = self.direction.read(schema);
+                let definition = self.read(schema);
                 needed.extend(definition.references().into_iter().map(str::to_owned));
                 self.used.insert(name, (docs(schema), definition));
             }
         }
         root
+    }
+
+    fn read(&self, schema: &Value) -> Type {
+        let (direction, definitions) = (self.direction, self.generator.definitions());
+        Reader {
+            direction,
+            definitions,
+        }
+        .read(schema)
     }
 
     /// Returns each definition's identifier and its statement.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::text::Docs;
 use crate::types::{Key, Property, Type};
@@ -49,19 +49,46 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-impl Direction {
+#[derive(Clone, Copy)]
+pub(crate) struct Reader<'a> {
+    pub(crate) direction: Direction,
+    pub(crate) definitions: &'a Map<String, Value>,
+}
+
+impl Reader<'_> {
     pub(crate) fn read(self, schema: &Value) -> Type {
+        match self.tagged_map(schema) {
+            Some(merged) => self.read_part(&merged, false),
+            None => self.read_part(schema, false),
+        }
+    }
+
+    /// `is_flattened`: the schema describes some of the properties of an enclosing object.
+    fn read_part(self, schema: &Value, is_flattened: bool) -> Type {
         if *schema == false {
             return Type::NEVER;
         }
-        let mut parts = Vec::from_iter(schema["$ref"].as_str().map(reference));
-        parts.extend(list(&schema["allOf"]).iter().map(|it| self.read(it)));
+        let has_fields = is_flattened || schema["type"] == "object";
+        let mut parts = Vec::from_iter(target(schema).map(reference));
+        parts.extend(
+            list(&schema["allOf"])
+                .iter()
+                .map(|it| self.read_part(it, has_fields)),
+        );
         for members in ["oneOf", "anyOf"]
             .into_iter()
             .filter_map(|key| schema.get(key))
         {
-            let members = list(members).iter().map(|it| (docs(it), self.read(it)));
-            parts.push(Type::documented_union(members));
+            let read = |it| {
+                if has_fields {
+                    self.read_flattened(it)
+                } else {
+                    self.read(it)
+                }
+            };
+            parts.push(Type::documented_union(
+                list(members).iter().map(|it| (docs(it), read(it))),
+            ));
         }
         // Beside flattened enums, a struct without fields of its own says nothing.
         let is_bare_object = schema["type"] == "object" && self.properties(schema).is_empty();
@@ -69,6 +96,53 @@ impl Direction {
             parts.insert(0, self.read_own(schema));
         }
         Type::intersection(parts)
+    }
+
+    /// Reads a variant of a flattened enum.
+    fn read_flattened(self, variant: &Value) -> Type {
+        // schemars describes a documented unit variant as if it were not flattened.
+        if let Some(name) = variant["const"].as_str() {
+            let (key, docs, value) = (
+                Key::Required(name.to_owned()),
+                Docs::default(),
+                Type::plain("null"),
+            );
+            return Type::Object(vec![Property { key, docs, value }]);
+        }
+        match self
+            .tagged_map(variant)
+            .map_or_else(|| self.read_part(variant, true), |it| self.read(&it))
+        {
+            // That is `None`, which must not absorb the other variants.
+            Type::Unknown => Type::plain("object"),
+            known => known,
+        }
+    }
+
+    /// Joins a variant's tag with the named map that it wraps. As an intersection, the map's index signature would exclude the tag.
+    fn tagged_map(self, schema: &Value) -> Option<Value> {
+        let (tags, map) = (
+            schema["properties"].as_object()?,
+            self.definitions.get(&target(schema)?)?,
+        );
+        let mut merged = map
+            .as_object()
+            .filter(|_| !other_values(map).is_empty())?
+            .clone();
+        let named = map["properties"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .chain(tags);
+        let required = list(&schema["required"])
+            .iter()
+            .chain(list(&map["required"]));
+        merged.insert(
+            "properties".into(),
+            named.map(|(key, it)| (key.clone(), it.clone())).collect(),
+        );
+        merged.insert("required".into(), required.cloned().collect());
+        Some(merged.into())
     }
 
     /// Reads the keywords that do not combine other schemas.
@@ -87,7 +161,9 @@ impl Direction {
 
     fn read_as(self, name: &Value, schema: &Value) -> Type {
         match name.as_str().unwrap_or_default() {
-            "string" if self == Self::ToServer && schema["format"] == "date-time" => {
+            "string"
+                if self.direction == Direction::ToServer && schema["format"] == "date-time" =>
+            {
                 Type::union(["string", "Date"].map(Type::plain))
             }
             name @ ("null" | "boolean" | "string") => Type::plain(name),
@@ -163,27 +239,14 @@ impl Direction {
 
     /// Returns the index signature of a map, also of one that is flattened into a struct.
     fn other_properties(self, schema: &Value, named: &[Property]) -> Option<Property> {
-        let patterns: Vec<_> = schema["patternProperties"]
-            .as_object()
-            .into_iter()
-            .flatten()
-            .collect();
-        let others = ["additionalProperties", "unevaluatedProperties"].map(|key| schema.get(key));
-        let others: Vec<_> = others
-            .into_iter()
-            .flatten()
-            .filter(|it| **it != false)
-            .collect();
-        if patterns.is_empty() && others.is_empty() {
+        let others = other_values(schema);
+        if others.is_empty() {
             return None;
         }
-        let is_integer = |pattern: &str| [r"^\d+$", r"^-?\d+$"].contains(&pattern);
-        let is_numeric = others.is_empty() && patterns.iter().all(|(it, _)| is_integer(it));
-        let values = patterns
-            .into_iter()
-            .map(|(_, it)| it)
-            .chain(others)
-            .map(|it| self.read(it));
+        let is_numeric = others
+            .iter()
+            .all(|(keys, _)| matches!(*keys, r"^\d+$" | r"^-?\d+$"));
+        let values = others.into_iter().map(|(_, it)| self.read(it));
         if is_numeric && named.is_empty() {
             return Some(index("number", Type::union(values)));
         }
@@ -204,14 +267,36 @@ fn index(kind: &'static str, value: Type) -> Property {
     Property { key, docs, value }
 }
 
-fn reference(uri: &str) -> Type {
-    let Some(encoded) = uri.strip_prefix("#/$defs/") else {
-        return Type::Unknown;
-    };
+/// Returns the schemas of the properties that have no name, each with the pattern of its keys.
+fn other_values(schema: &Value) -> Vec<(&str, &Value)> {
+    let patterns = schema["patternProperties"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let rest = ["additionalProperties", "unevaluatedProperties"].map(|key| schema.get(key));
+    let rest = rest
+        .into_iter()
+        .flatten()
+        .filter(|it| **it != false)
+        .map(|it| ("", it));
+    patterns
+        .map(|(keys, it)| (keys.as_str(), it))
+        .chain(rest)
+        .collect()
+}
+
+/// Returns the name of the definition that a schema refers to.
+fn target(schema: &Value) -> Option<String> {
+    let encoded = schema["$ref"].as_str()?.strip_prefix("#/$defs/")?;
     let pointer = percent_decode_str(encoded).decode_utf8_lossy();
-    match pointer.replace("~1", "/").replace("~0", "~") {
-        name if name == Bytes::schema_name() => Type::plain("Uint8Array"),
-        name => Type::Named(name),
+    Some(pointer.replace("~1", "/").replace("~0", "~"))
+}
+
+fn reference(name: String) -> Type {
+    if name == Bytes::schema_name() {
+        Type::plain("Uint8Array")
+    } else {
+        Type::Named(name)
     }
 }
 
@@ -249,6 +334,10 @@ mod tests {
     /// Derived schemas are checked against real values in the tests of `nacp`.
     #[test]
     fn a_handwritten_schema_gets_a_type_that_includes_its_values() {
+        let reader = Reader {
+            direction: Direction::ToClient,
+            definitions: &Map::new(),
+        };
         for (schema, expected) in [
             (json!(true), "unknown"),
             (json!(false), "never"),
@@ -277,10 +366,7 @@ mod tests {
                 r#"string & ("a" | "b")"#,
             ),
         ] {
-            assert_eq!(
-                Direction::ToClient.read(&schema).print(&Names::new(), ""),
-                expected
-            );
+            assert_eq!(reader.read(&schema).print(&Names::new(), ""), expected);
         }
     }
 }

@@ -57,7 +57,7 @@ async fn the_types_are_true_of_real_values() -> Outcome {
     assert!(output.status.success(), "{source}\n{errors}");
     assert_eq!(
         String::from_utf8(output.stdout)?,
-        "42 values have their types\n"
+        "45 values have their types\n"
     );
     Ok(())
 }

@@ -47,6 +47,9 @@ async function values(client: ValuesClient, check: Check) {
   await echo("untagged", null);
   await echo("untagged", [7, "a", { x: 1, y: 2 }, [null]]);
   await echo("flattened", { name: "a", x: 1, y: 2, t: "Struct", c: { id: ID } });
+  await echo("optional", { Idle: null });
+  await echo("optional", { Busy: { load: 1 }, t: "Newtype", c: 1 });
+  await echo("tagged", { type: "Counts", a: 1 });
   await echo("open", { id: 1, colour: "red" });
   await echo("renamed", { firstName: "a", 'a "b"': 1, in: 2 }, { firstName: "a", 'a "b"': 1, out: 2 });
   const given = [{}, { count: 1, optional: undefined, tags: ["a"], _secret: "b" }];

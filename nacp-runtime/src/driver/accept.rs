@@ -45,7 +45,8 @@ impl Driver {
         });
     }
 
-    /// Takes over a connection once an HTTP server has upgraded it. Like a listener, it waits while too many others have yet to register.
+    /// Takes over a connection once an HTTP server has upgraded it. It waits while too many others have yet to register, which
+    /// does not slow that server down.
     pub fn accept_upgraded(
         self: &Arc<Self>,
         upgrade: impl Future<Output = io::Result<Channel>> + Send + 'static,

@@ -38,6 +38,18 @@ data! {
         #[serde(flatten)] point: Point,
         #[serde(flatten)] kind: Adjacent,
     }
+    pub(crate) enum Mode {
+        /// A comment changes the schema.
+        Idle,
+        Busy { load: u8 },
+    }
+    pub(crate) struct Optional {
+        #[serde(flatten)] mode: Mode,
+        #[serde(flatten)] kind: Option<Adjacent>,
+    }
+    pub(crate) struct Counts(BTreeMap<String, u8>);
+    #[serde(tag = "type")]
+    pub(crate) enum Tagged { Counts(Counts), None }
     pub(crate) struct Open {
         id: u8,
         #[serde(flatten)] rest: BTreeMap<String, String>,
@@ -105,6 +117,8 @@ echo! {
     adjacent: Adjacent,
     untagged: Untagged,
     flattened: Flattened,
+    optional: Optional,
+    tagged: Tagged,
     open: Open,
     renamed: Renamed,
     defaults: Nested,
