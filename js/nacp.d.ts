@@ -954,7 +954,8 @@ export class RequestError extends Error {
   readonly value?: unknown;
   /**
    * Whether the request was transmitted and its outcome is unknown, so that sending it again could run it twice. It is `false` if the
-   * request never started, and also if its handler has responded with an error.
+   * request never started, and also if its handler has responded with an error. A refusal can have it set, if the request was first sent
+   * to a process that has been lost since.
    */
   readonly mayHaveRun: boolean;
 }

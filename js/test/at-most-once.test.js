@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { ClientApp } from "../src/client/client-app.js";
 import { Wire, dialled, native } from "./apps.js";
-import { ack, settled } from "./scenario.js";
+import { ack, ofType, settled } from "./scenario.js";
 
 const rejection = (promise) => promise.then(assert.fail, (error) => error);
 const requested = (wire) => wire.heard.filter(({ type }) => type === "request" || type === "subscribe").map(({ type, meta }) => meta.target ?? type);
@@ -87,4 +87,49 @@ test("a request that times out may have run only if it was transmitted", async (
   wire.cut();
   const errors = await Promise.all([transmitted, rejection(link.request("call", {}, { timeout: 0 }))]);
   assert.deepEqual(errors.map(({ reason, mayHaveRun }) => [reason, mayHaveRun]), [["timeout", true], ["timeout", false]]);
+});
+
+const REFUSALS = [
+  [{ error: "busy", isUnavailable: true }, { isOk: false, whyNotOk: "processor-rejected" }],
+  [{ error: "no such job", kind: "not-found" }, { isOk: false, whyNotOk: "processor-failed" }],
+];
+const FAILURE = [{ error: "no" }, { isOk: false, whyNotOk: "processor-failed" }];
+
+test("a replayed call that another instance refuses may have run at the first, unlike one that it fails", async () => {
+  const { caller, wire, link } = await dialled();
+  const responses = [...REFUSALS, FAILURE];
+  const calls = responses.map(() => rejection(link.request("call")));
+  wire.cut();
+  const next = await caller.dials();
+  await next.admit(native("2", { instance: "2" }));
+  await link.online();
+  ofType(next, "request").forEach((request, index) => next.answer(request, ...responses[index]));
+  assert.deepEqual((await Promise.all(calls)).map(({ mayHaveRun, message }) => [mayHaveRun, message]), [
+    [true, "busy; the request may have run"],
+    [true, "no such job; the request may have run"],
+    [false, "no"],
+  ]);
+});
+
+test("a keyed job may have run if its resubmission is refused or finds it expired, but not if the job fails", async (t) => {
+  const { link, first, answer } = client(t, native("1", { wire: 2 }));
+  const wire = await first;
+  const expired = [{ error: "gone", kind: "expired" }, { isOk: false, whyNotOk: "processor-failed" }];
+  const responses = [[{}, { isOk: false, whyNotOk: "forbidden" }], REFUSALS[1], expired, FAILURE];
+  const jobs = responses.map((_, index) => rejection(link.run("keyed", {}, { key: `k${index}` }).response()));
+  for (const { id } of ofType(wire, "request")) ack(wire, id);
+  wire.cut();
+  const next = await answer(native("2", { wire: 2, instance: "2" }));
+  ofType(next, "request").forEach((request, index) => next.answer(request, ...responses[index]));
+  const errors = await Promise.all(jobs);
+  assert.deepEqual(errors.map(({ mayHaveRun }) => mayHaveRun), [true, true, true, false]);
+  assert.equal(errors[2].message, "gone; the request may have run");
+});
+
+test("a job that its worker hands back after the start may have run", async (t) => {
+  const { link, first } = client(t);
+  const wire = await first;
+  const job = rejection(link.run("job").response());
+  wire.answer(wire.heard.at(-1), { error: "shutting down", isUnavailable: true, hasStarted: true }, { isOk: false, whyNotOk: "processor-rejected" });
+  assert.equal((await job).mayHaveRun, true);
 });

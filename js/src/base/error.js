@@ -49,10 +49,15 @@ export const LEAVING = Object.freeze({ ...DRAINING, payload: { error: "the app i
 /** How the CLI and Python, up to 0.2.4, hand back a job that a shutdown has interrupted. They do not set `hasStarted`. */
 const HANDED_BACK = /^the worker('s machine or service is shutting down| is shutting down: |'s event loop is ending)/;
 
+/** Returns whether the payload of a refusal comes from a handler that has given up work which it had begun. */
+function isHandedBack(payload) {
+  return Boolean(payload?.hasStarted) || (typeof payload?.error === "string" && HANDED_BACK.test(payload.error));
+}
+
 /** Returns whether a failure says that the request has not started, and may succeed later. */
 export function isUnavailable(reason, payload) {
   if ((reason !== "processor-rejected" && reason !== "limit-reached") || payload?.isUnavailable !== true) return false;
-  return !payload.hasStarted && !(typeof payload.error === "string" && HANDED_BACK.test(payload.error));
+  return !isHandedBack(payload);
 }
 
 /** The response to a request for a keyed job that its caller has abandoned. */
@@ -81,6 +86,14 @@ export function failure(payload) {
 /** The reasons whose messages need no note that the request may have run. */
 const IMPLIES_DOUBT = new Set(["timeout", "user-changed"]);
 
+/**
+ * @param {string} text
+ * @param {string} reason
+ */
+function withDoubt(text, reason) {
+  return IMPLIES_DOUBT.has(reason) ? text : `${text}; the request may have run`;
+}
+
 /** A request that has no good answer. */
 export class RequestError extends Error {
   /**
@@ -90,7 +103,7 @@ export class RequestError extends Error {
    */
   constructor(reason, payload, { mayHaveRun = false, target } = {}) {
     const text = typeof payload?.error === "string" ? payload.error : (MEANING[reason] ?? `the request failed with the reason \`${reason}\``);
-    super(mayHaveRun && !IMPLIES_DOUBT.has(reason) ? `${text}; the request may have run` : text);
+    super(mayHaveRun ? withDoubt(text, reason) : text);
     this.name = "RequestError";
     /** A word of the specification. */
     this.reason = reason;
@@ -122,7 +135,18 @@ export class StreamError extends Error {
 export function responseError(reason, payload, target) {
   const isTimeout = reason === "processor-failed" && payload?.kind === DEADLINE_EXCEEDED.kind;
   if (isTimeout) return new RequestError("timeout", undefined, { mayHaveRun: true });
-  return new RequestError(reason, payload, { mayHaveRun: payload?.kind === "answer-lost", target });
+  const mayHaveRun = payload?.kind === "answer-lost" || (payload?.isUnavailable === true && isHandedBack(payload));
+  return new RequestError(reason, payload, { mayHaveRun, target });
+}
+
+/**
+ * Records that an earlier transmission may have run the request. Only the error of a handler that has run since settles that doubt.
+ * @param {RequestError} error
+ */
+export function noteEarlierAttempt(error) {
+  const isOutcome = error.reason === "processor-failed" && error.kind !== "not-found" && error.kind !== "expired";
+  if (!isOutcome && !error.mayHaveRun) Object.assign(error, { mayHaveRun: true, message: withDoubt(error.message, error.reason) });
+  return error;
 }
 
 /**

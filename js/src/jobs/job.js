@@ -3,7 +3,7 @@
 import { onAbort } from "./abandon.js";
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";
-import { ABORTED, EXPIRED, RequestError, isUnavailable } from "../base/error.js";
+import { ABORTED, EXPIRED, RequestError, isUnavailable, noteEarlierAttempt } from "../base/error.js";
 import { LEAVE } from "./leave.js";
 import { PartCounter } from "./parts.js";
 import { explainRefusal, unsupported } from "./scheduling.js";
@@ -234,14 +234,19 @@ export class Job extends Stream {
   #finish(error) {
     this.#isFinished = true;
     this.#unwatchSignal?.();
-    // The last request of a keyed job may have failed unsent, after an earlier one was lost.
-    if (error instanceof RequestError && this.lost && this.#submission.id !== undefined) error.mayHaveRun = true;
+    if (error instanceof RequestError && this.#isInDoubt) noteEarlierAttempt(error);
     if (this.#isHeld) this.lost ??= error.reason;
     this.#isAnswered = !error || error.reason === "processor-failed";
     this.#signals.close(error ?? new RequestError("session-lost", { error: "the job finished before the signal could be delivered" }));
     this.end();
     this.release();
     if (this.#resumption) call(this.onresume, this.#resumption);
+  }
+
+  /** Whether a request that could start the job was transmitted and lost, and no later one has brought its outcome. */
+  get #isInDoubt() {
+    const first = this.#submission.id;
+    return !this.#isJoin && !this.#hasOutcome && first !== undefined && (this.lost !== undefined || first !== this.id);
   }
 
   /** A job that was submitted and forgotten must not vanish silently. */

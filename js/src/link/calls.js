@@ -2,7 +2,7 @@
 // The messages of this app that await a response from one peer.
 
 import { ABANDON, Notices, onAbort } from "../jobs/abandon.js";
-import { RequestError, isUnavailable, responseError } from "../base/error.js";
+import { RequestError, isUnavailable, noteEarlierAttempt, responseError } from "../base/error.js";
 import { Deadline, backgroundTimer } from "../base/timer.js";
 
 /** @typedef {import("../jobs/job.js").Job} Job */
@@ -23,10 +23,11 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @property {boolean} isAtMostOnce Whether it must not reach another session once it has been transmitted.
  * @property {boolean} isAcked
  * @property {boolean} [wasSent] Set when it leaves the outbox.
+ * @property {boolean} [isReplayed] Whether an earlier instance of the peer may have started it.
  * @property {(answer: Answer) => void} resolve
  * @property {(error: unknown) => void} reject
  * @property {(reason: string, isUnstarted?: boolean) => void} lose Ends a call that nobody will answer.
- * @property {GiveBack} [giveBack] Removed once an earlier session of the peer may have started the request.
+ * @property {GiveBack} [giveBack] Removed once it is replayed.
  * @property {boolean} [isGivenBack]
  * @property {Deadline} [timer]
  * @property {() => void} [unwatch] Stops watching the caller's signal.
@@ -189,8 +190,10 @@ export class Calls {
     this.#sender.outbox.take(meta.parentId);
     const isGivenBack = !meta.isOk && isUnavailable(meta.whyNotOk, payload) && givesBack(call, false);
     if (!isGivenBack) call.job?.answered(meta);
-    if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
-    else call.reject(responseError(meta.whyNotOk ?? "rejected", payload, call.target));
+    if (meta.isOk) return call.resolve({ payload, meta, id: meta.parentId });
+    const error = responseError(meta.whyNotOk ?? "rejected", payload, call.target);
+    // With `isJoined`, the response is the outcome of a keyed job.
+    call.reject(call.isReplayed && meta.isJoined === undefined ? noteEarlierAttempt(error) : error);
   }
 
   /**
@@ -215,7 +218,7 @@ export class Calls {
     for (const [id, call] of [...this.#byId]) {
       if (this.isSpent(id)) this.#sender.outbox.take(id, "session-lost");
       else if (call.isAcked || (isSameInstance && this.#sender.outbox.wasSent(id))) call.lose("session-lost");
-      else if (this.#sender.outbox.wasSent(id)) call.giveBack = undefined;
+      else if (this.#sender.outbox.wasSent(id)) Object.assign(call, { giveBack: undefined, isReplayed: true });
     }
   }
 
