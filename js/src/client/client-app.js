@@ -2,7 +2,9 @@
 // The app behind a `Connection`: it has one link, which exists before the server has told its name.
 
 import { NO_HANDLERS, NO_ROUTER } from "./absent.js";
+import { parseTarget } from "../transport/address.js";
 import { Core } from "../app/core.js";
+import { OtherApp } from "../routing/dialler.js";
 import { RequestError } from "../base/error.js";
 import { Link } from "../link/link.js";
 
@@ -14,6 +16,8 @@ const UNNAMED = "*";
 export class ClientApp extends Core {
   /** Whether the first dial, or the first after a reauthentication, is under way. */
   #isConnecting = true;
+  /** @type {Set<string> | undefined} For an address that names no app: those that have answered in place of the server since it was online. */
+  #others;
 
   isAtMostOnce = true;
   server = super.link(UNNAMED);
@@ -41,6 +45,7 @@ export class ClientApp extends Core {
    * @param {import("../../nacp.js").ConnectOptions["httpHeaders"]} [httpHeaders]
    */
   start(target, httpHeaders) {
+    if (parseTarget(target).app === undefined) this.#others = new Set();
     this.connect(target, { forever: true, httpHeaders }).catch((error) => {
       if (this.isClosed) return;
       this.error = error;
@@ -94,7 +99,10 @@ export class ClientApp extends Core {
 
   /** @param {Link} link */
   changed(link) {
-    if (link.state === "online") [this.#isConnecting, this.error] = [false, undefined];
+    if (link.state === "online") {
+      [this.#isConnecting, this.error] = [false, undefined];
+      this.#others?.clear();
+    }
     super.changed(link);
     this.onchange?.();
   }
@@ -108,7 +116,22 @@ export class ClientApp extends Core {
       // Keyed jobs wait for a change of the link, which may have been dropped already.
       super.changed(this.server);
     }
+    if (error instanceof OtherApp) this.#handleOtherApp(error.app);
     this.onchange?.();
+  }
+
+  /**
+   * Takes an app for the server once it has answered twice. Before that, a round-robin proxy may still lead back to the session.
+   * @param {string} app
+   */
+  #handleOtherApp(app) {
+    if (!this.#others?.has(app)) return void this.#others?.add(app);
+    this.#others.clear();
+    // The messages in the outbox are addressed to the previous app. Those that were not transmitted are held, and encoded again.
+    this.server.drop("peer-gone");
+    this.logins.rename(this.server.app, app);
+    this.dialler.rename(this.server, app);
+    this.link(app);
   }
 
   /**

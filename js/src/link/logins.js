@@ -82,6 +82,17 @@ export class Logins {
   }
 
   /**
+   * Binds the requests for an app that has replaced another to the user that they had there.
+   * @param {string} previous
+   * @param {string} app
+   */
+  rename(previous, app) {
+    const binding = this.#apps.get(previous);
+    this.#apps.delete(previous);
+    if (binding) this.#apps.set(app, binding);
+  }
+
+  /**
    * Returns the key with which a response names the app's last tag, if there is one (specification, rule 20.3.10).
    * @param {string} app
    */

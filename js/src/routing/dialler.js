@@ -234,6 +234,18 @@ export class Dialler {
     this.#abandonObsolete();
   }
 
+  /**
+   * Dials another app from now on, for a link that is about to take its id.
+   * @param {Link} link
+   * @param {string} app
+   */
+  rename(link, app) {
+    const wish = /** @type {Wish} */ (this.#wishes.get(link.app));
+    this.#wishes.delete(link.app);
+    this.#wishes.set(app, wish);
+    hurry(wish);
+  }
+
   /** Ends all dials and the waits between them. */
   close() {
     this.#sleeper.close();
@@ -510,6 +522,15 @@ export class Dialler {
 /** Its reason alone does not show that the app has sent it: the bytes of another protocol cause `version-mismatch` too. */
 class FinalRefusal extends RequestError {}
 
+/** Another app than the expected one has answered a register. */
+export class OtherApp extends RequestError {
+  /** @param {string} app */
+  constructor(app) {
+    super("expect-mismatch");
+    this.app = app;
+  }
+}
+
 /** The register has announced the link of the previous user, which is dropped now. */
 class OtherUser extends Error {}
 
@@ -519,7 +540,8 @@ class OtherUser extends Error {}
  * @param {string} app
  */
 function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
-  if (isOk) return from === app ? undefined : new RequestError("expect-mismatch");
+  if (from !== app && (isOk || whyNotOk === "expect-mismatch")) return new OtherApp(from);
+  if (isOk) return undefined;
   const reason = typeof whyNotOk === "string" ? whyNotOk : "refused";
   return from === app && FINAL.has(reason) ? new FinalRefusal(reason) : new RequestError(reason);
 }

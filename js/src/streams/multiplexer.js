@@ -121,6 +121,7 @@ export class Multiplexer {
 
   /** Charges the pairs whose requests have waited for a link to its new account. */
   handleNewAccount() {
+    this.#envelopeBytes = undefined;
     for (const pair of this.#calling.values()) pair.moveTo(this.#link.account);
   }
 
@@ -170,7 +171,7 @@ export class Multiplexer {
     this.#link.account.set("segments", CANCEL_COST * this.#cancels.size + this.#flight.allocated);
   }
 
-  /** Measured on first use, because a client's link may get its name after its first request. */
+  /** Measured on first use in each session, because a client's link may get its name, or another, after its first request. */
   get #envelope() {
     return (this.#envelopeBytes ??= ENVELOPE + new TextEncoder().encode(this.#caller + this.#link.app).length);
   }
