@@ -136,7 +136,9 @@ test("a request that ends otherwise leaves no listener", async () => {
 test("a controller in place of its signal is refused before anything is sent", async (t) => {
   const { link, wire, controller: signal } = await calling(t);
   const starts = [() => link.run("a", {}, { signal }), () => link.join("a", "k", { signal }), () => link.stream("a", {}, { signal })];
-  starts.push(() => link.subscribe("a", { signal }));
-  for (const start of starts) assert.throws(start, new TypeError("`signal` must be an AbortSignal, such as `controller.signal`"));
+  starts.push(() => link.subscribe("a", { signal }), () => link.watch("a", {}, { signal }));
+  const refusal = new TypeError("`signal` must be an AbortSignal, such as `controller.signal`");
+  for (const start of starts) assert.throws(start, refusal);
+  await assert.rejects(link.request("a", {}, { signal }), refusal);
   assert.deepEqual(sent(wire), []);
 });

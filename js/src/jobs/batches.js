@@ -1,5 +1,5 @@
 // @ts-check
-// Requests that concern many jobs at a hub (specification, section 16.8). `Queries` exposes them, and `nacp.d.ts` documents them.
+// Requests that concern many jobs at a hub (specification, section 16.8). `QueryLink` exposes them, and `nacp.d.ts` documents them.
 
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";

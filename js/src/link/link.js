@@ -127,6 +127,7 @@ export class Link {
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
   async request(name, given = {}, { timeout, headers, signal, [LOGIN]: login = this.currentLogin, [CONVERT]: convert } = {}) {
     try {
+      checkSignal(signal);
       signal?.throwIfAborted();
       const argument = convert ? convert(given) : given;
       const options = { timeout, headers, signal, login };
@@ -162,6 +163,7 @@ export class Link {
   watch(name, argument = {}, options = {}) {
     checkFields("option", options, ["timeout", "headers", "signal", "keepTrying"]);
     if (typeof (options.keepTrying ?? false) !== "boolean") throw new TypeError("`keepTrying` must be a boolean");
+    checkSignal(options.signal);
     return new Watch(this, name, argument, { ...options, convert: options[CONVERT] });
   }
 
