@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { promisify } from "node:util";
 
@@ -225,6 +226,19 @@ test("invalid arguments throw at once, and a credential that would be exposed cl
   const connection = connect(t, "chat@ws://host.invalid", { auth: "token", onwarning: ({ reason }) => warnings.push(reason) });
   await assert.rejects(connection.request("echo"), { reason: "terminated" });
   assert.deepEqual([connection.state, connection.error.reason, warnings], ["closed", "exposed", ["exposed"]]);
+});
+
+test("a connection that has closed itself leaves no listener on the page", async (t) => {
+  const page = new EventTarget();
+  for (const method of ["addEventListener", "removeEventListener"]) {
+    globalThis[method] = page[method].bind(page);
+    t.after(() => delete globalThis[method]);
+  }
+  const listeners = () => ["pagehide", "online"].map((type) => getEventListeners(page, type).length);
+  const connection = connect(t, "chat@ws://host.invalid", { auth: "token", onwarning() {} });
+  assert.deepEqual(listeners(), [1, 1]);
+  await becomes(connection, "closed");
+  assert.deepEqual(listeners(), [0, 0]);
 });
 
 test("without a page, a relative address is not dialled, requests fail, and the process exits", async () => {

@@ -7,6 +7,7 @@ import { Core } from "../app/core.js";
 import { OtherApp } from "../routing/dialler.js";
 import { RequestError } from "../base/error.js";
 import { Link } from "../link/link.js";
+import { watchPageEnd } from "../transport/page.js";
 
 /** @typedef {import("../../client.js").ConnectionState} ConnectionState */
 
@@ -18,6 +19,10 @@ export class ClientApp extends Core {
   #isConnecting = true;
   /** @type {Set<string> | undefined} For an address that names no app: those that have answered in place of the server since it was online. */
   #others;
+  /** @type {Promise<void> | undefined} */
+  #closed;
+  /** @type {(() => void) | undefined} */
+  #unwatchPageEnd;
 
   isAtMostOnce = true;
   server = super.link(UNNAMED);
@@ -40,12 +45,13 @@ export class ClientApp extends Core {
   }
 
   /**
-   * Dials until the app is closed. An error that no retry can fix closes it.
+   * Dials until the app is closed. An error that no retry can fix closes it, as does the end of the page.
    * @param {string} target
    * @param {import("../../nacp.js").ConnectOptions["httpHeaders"]} [httpHeaders]
    */
   start(target, httpHeaders) {
     if (parseTarget(target).app === undefined) this.#others = new Set();
+    this.#unwatchPageEnd = watchPageEnd(() => this.close());
     this.connect(target, { forever: true, httpHeaders }).catch((error) => {
       if (this.isClosed) return;
       this.error = error;
@@ -69,10 +75,11 @@ export class ClientApp extends Core {
   }
 
   close() {
-    const closed = super.close();
+    this.#unwatchPageEnd?.();
+    this.#closed ??= super.close();
     this.server.bar("terminated");
     this.onchange?.();
-    return closed;
+    return this.#closed;
   }
 
   // The dialler and the link call the following methods.

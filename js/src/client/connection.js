@@ -6,7 +6,6 @@ import { call } from "../base/callback.js";
 import { ClientApp } from "./client-app.js";
 import { checkFields } from "../base/fields.js";
 import { keepUnproxied } from "../base/unproxied.js";
-import { watchPageEnd } from "../transport/page.js";
 import { readable } from "./readable.js";
 import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 
@@ -36,10 +35,6 @@ export function connect(address, options = {}) {
 class Connection {
   /** @type {Set<(state: Declared["state"]) => void>} */
   #listeners = new Set();
-  /** @type {Promise<void> | undefined} */
-  #closed;
-  /** @type {(() => void) | undefined} */
-  #unwatchPage;
   #reported;
   #app;
 
@@ -63,7 +58,6 @@ class Connection {
     }
     addresses.forEach(checkAddress);
     checkHeadersOption(httpHeaders);
-    this.#unwatchPage = watchPageEnd(() => this.close());
     app.start(target, httpHeaders);
   }
 
@@ -120,8 +114,7 @@ class Connection {
   }
 
   close() {
-    this.#unwatchPage?.();
-    return (this.#closed ??= this.#app.close());
+    return this.#app.close();
   }
 
   /** @returns {any} The inferred types of `link.js` lack the options that have no default. */
