@@ -233,8 +233,11 @@ test("a notice passes maxRequests and draining, and the dropped call stays open 
   const response = await responseTo(wire, request(wire, ABANDON, [id]));
   assert.deepEqual([response.meta.isOk, contexts[0].givenUp?.aborted], [true, true]);
   ack(wire, response.id);
-  assert.equal((await responseTo(wire, request(wire, "poll"))).payload.error, "the receiver's limit `maxRequests` was reached");
+  const refusal = await responseTo(wire, request(wire, "poll"));
+  assert.equal(refusal.payload.error, "the receiver's limit `maxRequests` was reached");
+  ack(wire, refusal.id);
   finish();
+  ack(wire, (await responseTo(wire, id)).id);
   assert.equal(await draining, true);
 });
 
