@@ -909,7 +909,10 @@ export interface StreamJob<O = any, R = any, P = any> extends Pick<Job, "id" | "
  */
 export interface Watch<T = any> {
   readonly name: string;
-  /** The newest value, or `undefined` before the first. Reading it does not affect `recv`, and it remains after the watch has ended. */
+  /**
+   * The newest value, or `undefined` before the first. Reading it does not affect `recv`, and it remains after the watch has ended.
+   * A `Connection` that becomes `unauthorized` clears it, and calls `onstate`.
+   */
   readonly latest: T | undefined;
   /** Whether the present stream has had a value and is not paused, and the link is online. It stays true until a silent outage is noticed. */
   readonly isConnected: boolean;

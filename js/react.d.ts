@@ -11,6 +11,9 @@ import type { Connection, ConnectionState, Watch } from "./client.js";
 /** Returns the state of the connection. It is `connecting` in server rendering and during hydration. */
 export function useConnectionState(connection: Pick<Connection, "state" | "onStateChange">): ConnectionState;
 
+/** Returns `connection.user`. As the `key` of a component, it discards that component's state at each logout and change of user. */
+export function useUser(connection: Pick<Connection, "user" | "onStateChange">): string | undefined;
+
 /**
  * Follows a watch, and replaces its `onstate`. If the watch ends with `user-changed`, as after a login, the hook discards the previous
  * user's value and calls `open` again.

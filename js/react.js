@@ -34,6 +34,11 @@ export function useConnectionState(connection) {
   return useSyncExternalStore(connection.onStateChange, () => connection.state, () => "connecting");
 }
 
+/** @type {typeof import("./react.js").useUser} */
+export function useUser(connection) {
+  return useSyncExternalStore(connection.onStateChange, () => connection.user, () => undefined);
+}
+
 /** @type {typeof import("./react.js").useWatch} */
 export function useWatch(open, deps) {
   return useSource(open, deps, NO_VALUE, followWatch);

@@ -101,6 +101,7 @@ test("a refused register fails requests as unauthorized, watches and subscriptio
   assert.equal(connection.state, "connecting");
   const held = rejection(connection.request("hang", 3));
   await becomes(connection, "unauthorized");
+  assert.equal(watch.latest, undefined);
   const later = [connection.request("hang", 4), connection.run("hang", 5, { key: "l" }).response(), connection.subscribe("a:b")].map(rejection);
   const errors = await Promise.all([...open, held, ...later]);
   assert.deepEqual(errors.map(({ reason }) => reason), Array(6).fill("unauthorized"));

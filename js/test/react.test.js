@@ -9,7 +9,7 @@ import { setImmediate as nextTask } from "node:timers/promises";
 import FakeTimers from "@sinonjs/fake-timers";
 import { parseHTML } from "linkedom";
 import { connect } from "nacp/client";
-import { useConnectionState, useStream, useWatch } from "nacp/react";
+import { useConnectionState, useStream, useUser, useWatch } from "nacp/react";
 import React, { StrictMode, createElement as h, useLayoutEffect } from "react";
 import { flushSync } from "react-dom";
 import { createRoot, hydrateRoot } from "react-dom/client";
@@ -362,4 +362,29 @@ test("after a login, a watch discards the previous user's value and reopens, whe
   assert.deepEqual(await watch.reaches(({ value }) => value), { value: "bob", isConnected: true, error: undefined });
   assert.deepEqual(watch.commits.filter(({ state }) => state.error), []);
   assert.deepEqual([(await stream.done()).error.reason, open.mock.callCount()], ["user-changed", 1]);
+});
+
+test("a logout discards a watch's value and the user, and the next login has another user", async (t) => {
+  const { app, connection, start } = await offline(t);
+  let user = "ann";
+  const describe = app.describe.bind(app);
+  app.describe = (link) => ({ ...describe(link), user });
+  app.admit = () => user !== undefined;
+  app.stream("name", async function* () {
+    yield user;
+    await never();
+  });
+  await start();
+  const [watch, key] = [mount(t, () => useWatch(() => connection.watch("name"), [])), mount(t, () => useUser(connection))];
+  await watch.reaches(({ value }) => value === "ann");
+
+  user = undefined;
+  connection.reauthenticate();
+  await key.reaches((tag) => tag === undefined);
+  assert.deepEqual(await watch.reaches(({ value }) => value !== "ann"), NO_VALUE);
+
+  user = "bob";
+  connection.reauthenticate();
+  await watch.reaches(({ value }) => value === "bob");
+  assert.deepEqual([...new Set(key.commits.map(({ state }) => state))], ["ann", undefined, "bob"]);
 });

@@ -44,6 +44,10 @@ export class ClientApp extends Core {
     return this.#isConnecting ? "connecting" : "offline";
   }
 
+  get user() {
+    return this.state === "unauthorized" ? undefined : this.logins.knownAs(this.server.app)?.knownAs;
+  }
+
   /**
    * Dials until the app is closed. An error that no retry can fix closes it, as does the end of the page.
    * @param {string} target

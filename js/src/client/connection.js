@@ -65,6 +65,10 @@ class Connection {
     return this.#app.state;
   }
 
+  get user() {
+    return this.#app.user;
+  }
+
   get error() {
     return this.#app.error;
   }

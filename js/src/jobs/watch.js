@@ -19,6 +19,7 @@ import { keepUnproxied } from "../base/unproxied.js";
  * @property {number} currentLogin
  * @property {(login: number) => boolean} allows
  * @property {string | undefined} finalReason
+ * @property {string | undefined} barredBy
  * @property {Error | undefined} connectionError
  * @property {(observer: () => void) => () => void} observe
  */
@@ -222,8 +223,16 @@ export class Watch {
     const reason = this.#link.allows(this.#login) ? this.#link.finalReason : "user-changed";
     // After `disconnect`, a watch ends like a request that was open, and not like a new one.
     if (reason) return this.#finish(new RequestError(reason === "no-route" ? "peer-gone" : reason), true);
+    if (this.#link.barredBy === "unauthorized") this.#forgetValue();
     this.#wakeAttempt?.();
     this.#reportState();
+  }
+
+  /** After a logout, the page must not go on showing the user's data. */
+  #forgetValue() {
+    if (this.latest === undefined) return;
+    [this.latest, this.#isUnread] = [undefined, false];
+    queueMicrotask(() => call(this.onstate, false));
   }
 
   #reportState() {

@@ -65,6 +65,8 @@ export class WebChannel {
   send(frame) {
     this.written += frame.length;
     if (this.#discarded > 0) return void (this.#discarded += frame.length);
+    // A browser would log an error. The close event follows.
+    if (this.#socket.readyState > 1) return void (this.#discarded = frame.length);
     try {
       this.#socket.send(frame);
     } catch {
