@@ -125,8 +125,12 @@ impl Segment {
         self.marks.load()
     }
 
-    /// Returns how many of its live records a power cut would leave.
+    /// Returns how many of its live records the next open is sure to find.
     pub(super) fn durable_records(&self) -> u64 {
+        // A slot that could not be read may have removed any of them.
+        if self.slots.is_uncertain {
+            return 0;
+        }
         let unsynced = (self.durable..self.marks.count()).filter(|index| self.is_live(*index));
         self.live().records - unsynced.count() as u64
     }

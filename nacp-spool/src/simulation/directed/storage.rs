@@ -439,8 +439,7 @@ fn records_that_vanish_beside_a_bad_sector_are_counted_by_the_next_complete_open
     let first = world.medium.state().names();
     world.set_server(1, Server::Away);
     world.send(1, Fate::Good, 3);
-    world.stop(Stop::Kill);
-    world.start();
+    world.run(6 * SECOND);
     world.stop(Stop::Kill);
     let mut names = world.medium.state().names();
     names.retain(|name| !first.contains(name));
