@@ -7,6 +7,7 @@ use std::sync::{Arc, Once};
 use axum::body::Body;
 use axum::extract::{ConnectInfo, OriginalUri, Request};
 use axum::http::StatusCode;
+use axum::http::header::UPGRADE;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, get};
 use hyper::upgrade::OnUpgrade;
@@ -69,8 +70,9 @@ pub(crate) struct Settings(pub(crate) Result<SharedPort, RouteError>);
 ///
 /// | Status | Request |
 /// | --- | --- |
-/// | 400 | is no WebSocket upgrade |
+/// | 400 | is an invalid upgrade |
 /// | 403 | comes from a page of another site than its `Host`, and [`origins`](crate::Builder::origins) does not list that. A host on loopback also allows other ports there |
+/// | 426 | has no `Upgrade` header |
 /// | 503 | arrives after the app has terminated |
 ///
 /// The check of the origin ignores its scheme, and does not prevent DNS rebinding. So an app that admits clients without a credential
@@ -110,6 +112,11 @@ impl Route {
         let (remote, driver) = (remote.map(|it| it.0), self.app.driver());
         let response = match nacp_transport_ws::respond(&request) {
             Ok(response) => response,
+            // As at a listener, so that one health check suits both.
+            Err(why) if !request.headers().contains_key(UPGRADE) => {
+                let headers = [(UPGRADE, "websocket")];
+                return (StatusCode::UPGRADE_REQUIRED, headers, why.to_string()).into_response();
+            }
             Err(why) => return (StatusCode::BAD_REQUEST, why.to_string()).into_response(),
         };
         let upgrade = match self.port.check(&request) {

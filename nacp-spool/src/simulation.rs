@@ -38,7 +38,7 @@ const SITUATIONS: [&str; 15] = [
 #[test]
 fn every_seed_keeps_the_invariants() {
     let is_traced = replayed_seed().is_some();
-    let mut sweep = Sweep::new(FULL_SEEDS, &[971, 1058, 5799, 6226, 10243, 12148]);
+    let mut sweep = Sweep::new(FULL_SEEDS, &[971, 1058, 5799, 6226, 10243, 12148, 19826]);
     let mut reached = BTreeSet::new();
     for seed in sweep.seeds() {
         sweep.run(seed, || reached.extend(generate::run(seed, is_traced)));

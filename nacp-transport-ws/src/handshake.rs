@@ -201,17 +201,41 @@ pub fn is_same_origin<B>(request: &Request<B>) -> bool {
         return true;
     };
     let host = request.headers().get("host");
-    let (_, served_by) = origin
+    let (scheme, served_by) = origin
         .to_str()
         .ok()
         .and_then(|origin| origin.split_once("://"))
         .unwrap_or_default();
-    host.is_some_and(|host| host.as_bytes().eq_ignore_ascii_case(served_by.as_bytes()))
+    // An origin omits its scheme's default port, which a proxy may add to the host.
+    let default_port = if scheme == "https" { ":443" } else { ":80" };
+    host.and_then(|host| host.to_str().ok())
+        .is_some_and(|host| {
+            let bare = host.strip_suffix(default_port).unwrap_or(host);
+            host.eq_ignore_ascii_case(served_by) || bare.eq_ignore_ascii_case(served_by)
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_may_name_the_default_port_of_the_origin() {
+        for (host, origin, is_same) in [
+            ("a.example:443", "https://a.example", true),
+            ("a.example:80", "http://a.example", true),
+            ("a.example:443", "http://a.example", false),
+        ] {
+            let request = Request::builder()
+                .header("host", host)
+                .header("origin", origin);
+            assert_eq!(
+                is_same_origin(&request.body(()).unwrap()),
+                is_same,
+                "{origin} at {host}"
+            );
+        }
+    }
 
     #[test]
     fn only_pages_of_the_same_host_and_port_are_of_the_same_origin() {

@@ -85,7 +85,8 @@ async fn only_an_upgrade_from_an_allowed_origin_reaches_a_running_app() -> Outco
         assert_eq!(status(address, &headers).await, expected, "{origin}");
     }
     assert_eq!(status(address, UPGRADE).await, "101");
-    assert_eq!(status(address, "").await, "400");
+    assert_eq!(status(address, "").await, "426");
+    assert_eq!(status(address, "Upgrade: websocket\r\n").await, "400");
     within("the termination", app.terminate()).await;
     assert_eq!(status(address, UPGRADE).await, "503");
     Ok(())

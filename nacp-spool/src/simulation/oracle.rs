@@ -409,6 +409,19 @@ impl Oracle {
         }
     }
 
+    /// Notes an open at which a bad sector hides the marker's newer slot, and the older one has a higher tally (19.6.6).
+    pub(super) fn check_marker(&mut self, medium: &Medium, bad_byte: usize) {
+        let tally = |bad_byte| {
+            let copy = medium.copy();
+            copy.state().faults.bad_byte = bad_byte;
+            let loaded = Contents::load(Box::new(copy), &self.config, 0);
+            loaded.map_or(0, |it| it.volume.saved_tally())
+        };
+        if tally(Some(bad_byte)) > tally(None) {
+            (self.may_have_lost_tally, self.has_had_stale_tally) = (true, true);
+        }
+    }
+
     pub(super) fn read(&mut self, medium: &Medium) -> [Vec<usize>; 2] {
         let loaded = Contents::load(Box::new(medium.copy()), &self.config, 0);
         let Contents {

@@ -201,6 +201,9 @@ impl World {
         let faults = self.medium.state().faults.clone();
         self.has_hidden_records = faults.failing_reads > 0 || faults.bad_byte.is_some();
         self.oracle.start(self.has_hidden_records);
+        if let Some(bad_byte) = faults.bad_byte {
+            self.oracle.check_marker(&self.medium, bad_byte);
+        }
         let has_marker = self.medium.state().len_of("nacp-spool-1") == Some(8192);
         let (disk, seed) = (Box::new(self.medium.clone()), self.dice.next());
         match Engine::open(self.epoch + self.now, disk, self.config.clone(), seed) {

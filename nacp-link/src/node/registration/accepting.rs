@@ -224,7 +224,7 @@ impl Node {
             }
             // The introduction is retried.
             Some(Pending::Introduction(_) | Pending::Responder(..)) if is_deferred => {}
-            Some(Pending::Introduction(introduced)) => self.accept_introduction(introduced, terms),
+            Some(Pending::Introduction(introduced)) => self.accept_introduction(*introduced, terms),
             Some(Pending::Responder(key, via)) => self.responder_admitted(key, via, &terms),
         }
         self.update_touched();

@@ -24,7 +24,7 @@ pub(crate) struct Admission {
 #[derive(Debug)]
 pub(crate) enum Pending {
     Register(PeerId),
-    Introduction(Introduced),
+    Introduction(Box<Introduced>),
     /// The process that has answered the introduction of this link.
     Responder(LinkKey, Via),
 }
@@ -60,12 +60,13 @@ impl Admission {
                 && (!has_terms || held.via() == new.via())
             {
                 if !new.stamp.is_before(&held.stamp) {
-                    *held = new;
+                    **held = new;
                 }
                 return None;
             }
         }
-        (self.pending.len() < MAX_PENDING).then(|| self.pending.insert(Pending::Introduction(new)))
+        (self.pending.len() < MAX_PENDING)
+            .then(|| self.pending.insert(Pending::Introduction(Box::new(new))))
     }
 
     /// Returns an id if the policy must be asked. A link has one such decision pending.
