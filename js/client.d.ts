@@ -47,7 +47,7 @@ export type Caller = Pick<Link, "request" | "run" | "stream" | "watch">;
  * except that bytes, a `bigint`, a `Map`, a `Set` and non-finite numbers are kept.
  *
  * A call, a stream or a job without a key runs at most once. If it was transmitted, and the next connection leads to another process or
- * to a server that has forgotten the session, it fails with `session-lost`, and `RequestError.mayHaveRun` is set.
+ * to a server that has forgotten the session, it fails with `session-lost` or `peer-gone`, and `RequestError.mayHaveRun` is set.
  */
 export interface Connection extends Caller, Pick<Link, "subscribe" | "join"> {
   readonly state: ConnectionState;

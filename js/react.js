@@ -115,11 +115,16 @@ async function followStream(open, publish, signal) {
     items.push(item);
     timer ??= setTimeout(flush, RENDER_INTERVAL);
   };
+  /** @param {{ next: number }} position A keyed job that starts over at another process sends its parts again. */
+  const restart = ({ next }) => {
+    if (next === 0) items.length = 0;
+  };
   try {
     const source = await open();
     if (!source) return;
     const isStream = source[Symbol.asyncIterator] || source.getReader;
     if (!isStream) throw new TypeError("the function of `useStream` must return a stream, a job or an async iterable");
+    if ("onresume" in source) source.onresume = restart;
     // A job whose response nobody has asked for reports its refusal on the console.
     const response = Promise.resolve(typeof source.response === "function" ? source.response() : undefined);
     response.catch(ignore);

@@ -242,6 +242,36 @@ test("a connection that has closed itself leaves no listener on the page", async
   assert.deepEqual(listeners(), [0, 0]);
 });
 
+test("the tab's next page ends the handlers of one that could not unregister", async (t) => {
+  const [page, stored] = [new EventTarget(), new Map()];
+  const globals = {
+    addEventListener: page.addEventListener.bind(page),
+    removeEventListener: page.removeEventListener.bind(page),
+    sessionStorage: { getItem: (key) => stored.get(key) ?? null, setItem: stored.set.bind(stored), removeItem: stored.delete.bind(stored) },
+  };
+  Object.assign(globalThis, globals);
+  t.after(() => Object.keys(globals).forEach((name) => delete globalThis[name]));
+  const signals = [];
+  const { app, address } = await serve({ abilities: { caller: (_, { caller }) => caller } });
+  app.stream("reply", async function* (_, { signal }) {
+    yield signals.push(signal);
+    await never();
+  });
+  const first = connect(t, `chat@${address}`);
+  const reply = first.stream("reply");
+  await reply[Symbol.asyncIterator]().next();
+  const id = await first.request("caller");
+  const stop = first.onStateChange(() => (stop(), page.dispatchEvent(new Event("pagehide"))));
+  app.links.get(id).channel.close();
+  await becomes(first, "closed");
+  assert.deepEqual([[...stored.values()], signals[0].aborted], [[id], false]);
+
+  const second = connect(t, `chat@${address}`);
+  assert.deepEqual([await second.request("caller"), signals[0].aborted, stored.size], [id, true, 0]);
+  page.dispatchEvent(new Event("pagehide"));
+  assert.equal(stored.size, 0);
+});
+
 test("without a page, a relative address is not dialled, requests fail, and the process exits", async () => {
   const program = `
     import { connect } from ${JSON.stringify(new URL("../client.js", import.meta.url))};

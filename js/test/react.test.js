@@ -388,3 +388,17 @@ test("a logout discards a watch's value and the user, and the next login has ano
   await watch.reaches(({ value }) => value === "bob");
   assert.deepEqual([...new Set(key.commits.map(({ state }) => state))], ["ann", undefined, "bob"]);
 });
+
+test("a job that starts over replaces its items", async (t) => {
+  const job = {
+    onresume: undefined,
+    async *[Symbol.asyncIterator]() {
+      yield* ["a", "b"];
+      this.onresume({ expected: 2, next: 0 });
+      yield "c";
+      this.onresume({ expected: 2, next: 3 });
+      yield "d";
+    },
+  };
+  assert.deepEqual((await mount(t, () => useStream(() => job, [])).done()).items, ["c", "d"]);
+});

@@ -181,8 +181,7 @@ export class Core {
 
   /** @param {number} bytes */
   random(bytes) {
-    const random = crypto.getRandomValues(new Uint8Array(bytes));
-    return Array.from(random, (byte) => byte.toString(16).padStart(2, "0")).join("");
+    return randomHex(bytes);
   }
 
   /**
@@ -339,4 +338,10 @@ export class Core {
   open(address, signal, security) {
     return dial(address, signal, security);
   }
+}
+
+/** @param {number} bytes */
+export function randomHex(bytes) {
+  const random = crypto.getRandomValues(new Uint8Array(bytes));
+  return Array.from(random, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -3,11 +3,11 @@
 
 import { NO_HANDLERS, NO_ROUTER } from "./absent.js";
 import { parseTarget } from "../transport/address.js";
-import { Core } from "../app/core.js";
+import { Core, randomHex } from "../app/core.js";
 import { OtherApp } from "../routing/dialler.js";
 import { RequestError } from "../base/error.js";
 import { Link } from "../link/link.js";
-import { watchPageEnd } from "../transport/page.js";
+import { leaveAppId, watchPageEnd } from "../transport/page.js";
 
 /** @typedef {import("../../client.js").ConnectionState} ConnectionState */
 
@@ -31,9 +31,12 @@ export class ClientApp extends Core {
   /** @type {(() => void) | undefined} Called whenever `state` may have changed. */
   onchange;
 
-  /** @param {import("../../nacp.js").Options} options */
-  constructor(options) {
-    super(undefined, options, () => ({ handlers: NO_HANDLERS, router: NO_ROUTER, Link }));
+  /**
+   * @param {import("../../nacp.js").Options} options
+   * @param {string} [app] The default is long, since whoever guesses the id of an offline page can end its link.
+   */
+  constructor(options, app = `js-${randomHex(12)}`) {
+    super(app, options, () => ({ handlers: NO_HANDLERS, router: NO_ROUTER, Link }));
   }
 
   /** @returns {ConnectionState} */
@@ -55,7 +58,11 @@ export class ClientApp extends Core {
    */
   start(target, httpHeaders) {
     if (parseTarget(target).app === undefined) this.#others = new Set();
-    this.#unwatchPageEnd = watchPageEnd(() => this.close());
+    this.#unwatchPageEnd = watchPageEnd(() => {
+      // The page may be offline, and Firefox closes its sockets before this event. The next page then ends the link, by taking its id.
+      if (!this.server.channel?.isOpen) leaveAppId(target, this.app);
+      this.close();
+    });
     this.connect(target, { forever: true, httpHeaders }).catch((error) => {
       if (this.isClosed) return;
       this.error = error;

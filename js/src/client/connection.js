@@ -6,6 +6,7 @@ import { call } from "../base/callback.js";
 import { ClientApp } from "./client-app.js";
 import { checkFields } from "../base/fields.js";
 import { keepUnproxied } from "../base/unproxied.js";
+import { takeAppId } from "../transport/page.js";
 import { readable } from "./readable.js";
 import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 
@@ -47,7 +48,7 @@ class Connection {
     if (options.auth !== undefined && name === undefined) {
       throw new TypeError("`auth` is sent only to a server that the address names: write it as in `chat@/nacp`");
     }
-    const app = (this.#app = new ClientApp(options));
+    const app = (this.#app = new ClientApp(options, takeAppId(target)));
     this.#reported = app.state;
     app.onwarning = onwarning;
     app.onchange = () => queueMicrotask(() => this.#report());

@@ -61,12 +61,16 @@ export class WebChannel {
     return this.#socket.bufferedAmount + this.#discarded;
   }
 
+  get isOpen() {
+    return this.#socket.readyState <= 1;
+  }
+
   /** @param {Uint8Array} frame */
   send(frame) {
     this.written += frame.length;
     if (this.#discarded > 0) return void (this.#discarded += frame.length);
     // A browser would log an error. The close event follows.
-    if (this.#socket.readyState > 1) return void (this.#discarded = frame.length);
+    if (!this.isOpen) return void (this.#discarded = frame.length);
     try {
       this.#socket.send(frame);
     } catch {
@@ -84,7 +88,7 @@ export class WebChannel {
   #poll() {
     clearTimeout(this.#pollTimer);
     // What a closed one was given stays in `unsent`.
-    if (this.#socket.readyState > 1) return;
+    if (!this.isOpen) return;
     if (this.unsent >= FULL) return this.#schedulePoll();
     for (const callback of this.#waiters.splice(0)) callback();
   }

@@ -26,3 +26,37 @@ export function watchPageEnd(onend) {
   scope.addEventListener?.("pagehide", onhide);
   return () => scope.removeEventListener?.("pagehide", onhide);
 }
+
+/**
+ * Leaves an app id for this tab's next page.
+ * @param {string} target
+ * @param {string} app
+ */
+export function leaveAppId(target, app) {
+  withTabStorage((storage) => storage.setItem(`nacp:${target}`, app));
+}
+
+/**
+ * Returns and removes the app id that this tab's previous page has left. So a duplicated tab finds none.
+ * @param {string} target
+ */
+export function takeAppId(target) {
+  return withTabStorage((storage) => {
+    const app = storage.getItem(`nacp:${target}`);
+    storage.removeItem(`nacp:${target}`);
+    return app ?? undefined;
+  });
+}
+
+/**
+ * @template T
+ * @param {(storage: { getItem(key: string): string | null, setItem(key: string, value: string): void, removeItem(key: string): void }) => T} use
+ */
+function withTabStorage(use) {
+  try {
+    return use(Reflect.get(globalThis, "sessionStorage"));
+  } catch {
+    // There is none outside a page, and the user may have disabled it. The server's grace period then ends the link.
+    return undefined;
+  }
+}
