@@ -109,13 +109,13 @@ impl Reader<'_> {
             );
             return Type::Object(vec![Property { key, docs, value }]);
         }
-        match self
-            .tagged_map(variant)
-            .map_or_else(|| self.read_part(variant, true), |it| self.read(&it))
-        {
-            // That is `None`, which must not absorb the other variants.
-            Type::Unknown => Type::plain("object"),
-            known => known,
+        let merged = self.tagged_map(variant);
+        let read = self.read_part(merged.as_ref().unwrap_or(variant), true);
+        // An empty schema stands for `None`, which must not absorb the other variants.
+        if read == Type::Unknown {
+            Type::plain("object")
+        } else {
+            read
         }
     }
 

@@ -217,7 +217,7 @@ impl Node {
                 }
             }
             Some(Pending::Introduction(introduced)) if verdict == Verdict::Refuse => {
-                self.introducer_refused(introduced)
+                self.introducer_refused(*introduced)
             }
             Some(Pending::Responder(key, via)) if verdict == Verdict::Refuse => {
                 self.responder_refused(key, via)

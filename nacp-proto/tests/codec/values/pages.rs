@@ -409,7 +409,7 @@ fn epoch_millis_keeps_its_value_beside_a_value_that_is_coerced() {
 
 #[test]
 fn text_that_an_integer_refuses_is_not_mistaken_for_a_date() {
-    #[derive(Debug, PartialEq, Deserialize)]
+    #[derive(Debug, PartialEq, serde::Deserialize)]
     #[serde(untagged)]
     enum Id {
         Number(i64),
