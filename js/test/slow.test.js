@@ -209,6 +209,22 @@ test("9.2.1: the repeat of an answered introduction causes no replay for 5 s", a
   assert.deepEqual(await introduce(latest), [1, 4]);
 });
 
+test("9.2.3: after a message was dropped while `admit` decided, only a response takes the link online", async (t) => {
+  let verdict = true;
+  const { app, wire, advance } = await setUp(t, { ...QUIET, admit: () => verdict });
+  const step = async (act) => (act(), await advance(0), app.links.get("peer")?.state);
+  const introduce = () => request(wire, "NApp.introduce", NATIVE);
+  const answer = () => wire.answer(introductions(wire).at(-1), NATIVE);
+  await step(introduce);
+  assert.equal(await step(answer), "online");
+  app.links.get("peer").lose("disconnected");
+  let admit;
+  verdict = new Promise((resolve) => (admit = resolve));
+  await step(introduce);
+  await step(() => request(wire, "early"));
+  assert.deepEqual([await step(() => admit(true)), await step(answer)], ["offline", "online"]);
+});
+
 test("9.2.1: only the retry of an unanswered introduction is marked as a repeat", async (t) => {
   const { app, wire, advance } = await setUp(t, QUIET);
   watch(app.reach("peer"));

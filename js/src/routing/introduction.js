@@ -41,6 +41,8 @@ export class Introduction {
   isUnanswered = false;
   /** Whether the app has introduced itself with an unknown link since it was last online. */
   isInDoubt = false;
+  /** Whether a message was dropped while `admit` decided on an introduction. The next would overtake it, so only a response counts. */
+  hasGap = false;
   /** @type {Uplink | undefined} The gateway through which this app has answered the app's own introduction, until the link is online. */
   halfOpenBy;
   /** @type {WeakSet<Uplink>} Gateways that do not know the app. */
@@ -180,7 +182,7 @@ export class Introduction {
 
   /** Stops retrying and doubting, and returns the buffered messages. */
   finish() {
-    this.isInDoubt = false;
+    this.isInDoubt = this.hasGap = false;
     this.admittedBy = new WeakSet();
     for (const sent of this.#sent) sent.claimed = undefined;
     this.failures = this.halfOpenBy = undefined;

@@ -252,6 +252,7 @@ export class Router {
     const link = this.#open(message.from);
     if (!link) return;
     const introduction = this.#introductionOf(link);
+    introduction.hasGap ||= this.#applicants.has(questionOf(uplink, link.app, "introduction"));
     if (this.#isAdmitted(uplink, link) && !introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
     if (!introduction.isUnanswered) this.#introduce(link, uplink);
   }
@@ -316,7 +317,7 @@ export class Router {
    */
   #askPolicy(uplink, app, occasion, decided) {
     const { admit, limits, relayedThrottle } = this.#napp;
-    const key = JSON.stringify([uplink.gateway.app, app, occasion]);
+    const key = questionOf(uplink, app, occasion);
     const isPending = this.#applicants.has(key);
     if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return decided("limit-reached");
     this.#applicants.set(key, decided);
@@ -376,7 +377,7 @@ export class Router {
     const hasCrossed = introduction.isCrossedBy(uplink);
     // An app introduces itself before it has asked its policy again, so only its response names the user after a reauthentication.
     const awaitsTag = this.#napp.logins.isUnconfirmed(from) || (link.awaitsUser && peer.user !== undefined);
-    const resumes = link.knows(peer) && !introduction.isInDoubt && !awaitsTag;
+    const resumes = link.knows(peer) && !introduction.isInDoubt && !introduction.hasGap && !awaitsTag;
     if (!resumes) this.#doubt(uplink, link, peer.link);
     introduction.admittedBy.add(uplink);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
@@ -615,6 +616,16 @@ export class Router {
   #warn(reason, app) {
     this.#napp.warn({ name: "nacp:internal:inbound:error", reason, app });
   }
+}
+
+/**
+ * Returns the key of a pending question to `admit`.
+ * @param {Uplink} uplink
+ * @param {string} app
+ * @param {"introduction" | "response"} occasion
+ */
+function questionOf(uplink, app, occasion) {
+  return JSON.stringify([uplink.gateway.app, app, occasion]);
 }
 
 /**

@@ -243,3 +243,23 @@ fn a_session_that_began_for_another_user_starts_nothing() {
         }
     }
 }
+
+#[test]
+fn no_message_overtakes_one_that_was_dropped_while_the_policy_decided() {
+    let mut world = start(true);
+    let (gateway, client) = lose_client(&mut world);
+    world.sites[SERVER].verdict = None;
+    introduce(&mut world, &gateway, &client);
+    let Some((_, Event::Authorize(asked))) = world.sites[SERVER].events.pop() else {
+        panic!("the policy is asked");
+    };
+    relay(&mut world, &gateway, signal("first"));
+    let now = world.now();
+    (world.node(SERVER)).handle_admitted(now, asked.id, Verdict::Admit, Terms::default());
+    relay(&mut world, &gateway, signal("second"));
+    answer_introduction(&mut world, &gateway, client.info().to_introduction());
+    for label in ["first", "second"] {
+        relay(&mut world, &gateway, signal(label));
+    }
+    assert_eq!(world.handled(SERVER), ["first", "second"]);
+}

@@ -59,6 +59,8 @@ pub(crate) struct Introduction {
     no_route: Vec<LinkKey>,
     /// The app's newest introduction.
     received: Option<Stamp>,
+    /// Counts the app's messages that have arrived off the link's route.
+    discarded: u32,
     /// The app's last introduction that a response of ours covers, and when we sent that.
     response: Option<Box<(MessageId, Instant)>>,
 }
@@ -73,6 +75,7 @@ impl Introduction {
     pub(crate) fn restart(&mut self, now: Instant) {
         *self = Self {
             received: self.received,
+            discarded: self.discarded,
             is_in_doubt: self.is_in_doubt,
             ..Self::default()
         };
@@ -190,6 +193,14 @@ impl Introduction {
         let is_repeat =
             self.pause > 0 && self.is_latest_open && self.unanswered_by() == Some(gateway);
         self.sent.back().filter(|_| is_repeat).map(|sent| &sent.id)
+    }
+
+    pub(crate) const fn count_discarded(&mut self) {
+        self.discarded = self.discarded.wrapping_add(1);
+    }
+
+    pub(crate) const fn discarded(&self) -> u32 {
+        self.discarded
     }
 
     pub(crate) fn responded_to(&mut self, introduction: &MessageId, now: Instant) {

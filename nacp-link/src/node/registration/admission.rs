@@ -60,7 +60,9 @@ impl Admission {
                 && (!has_terms || held.via() == new.via())
             {
                 if !new.stamp.is_before(&held.stamp) {
+                    let discarded = held.discarded;
                     **held = new;
+                    held.discarded = discarded;
                 }
                 return None;
             }

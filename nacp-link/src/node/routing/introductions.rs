@@ -33,6 +33,8 @@ pub(crate) struct Introduced {
     user_tag: Option<UserTag>,
     known_as: Option<KnownAs>,
     repeats: Option<MessageId>,
+    /// How many of the app's messages its link had discarded when this arrived.
+    pub(crate) discarded: u32,
     /// A copy, which does not keep the receive buffer alive. `None` if it is too large.
     payload: Option<Payload>,
 }
@@ -118,7 +120,9 @@ impl Node {
         }
     }
 
-    pub(crate) fn handle_introduction(&mut self, introduced: Introduced) {
+    pub(crate) fn handle_introduction(&mut self, mut introduced: Introduced) {
+        let link = self.links.of(&introduced.app);
+        introduced.discarded = link.map_or(0, |it| it.session().introduction().discarded());
         let Introduced { app, id, peer, .. } = &introduced;
         if let Some(peer) = self.peers.get_mut(*peer) {
             peer.acknowledge(app, id.clone(), Ack::Joined, &mut self.out);
@@ -179,12 +183,15 @@ impl Node {
         // The tag of an introduction can be older than our login. That of a response cannot.
         let is_in_doubt =
             link.session().introduction().is_in_doubt() || self.logins.is_unconfirmed(app);
+        // The app was sending while the policy decided. Its next message would overtake those, which only a response makes it replay.
+        let has_gap = state != LinkState::Online
+            && link.session().introduction().discarded() != introduced.discarded;
         let keeps_link = self.offer_terms(key, introduced.via(), &terms);
         if !keeps_link && state != LinkState::Online {
             self.drop_link(key, Cause::PrincipalChanged);
             return self.accept_introduction(introduced, terms);
         }
-        let resumes = is_known && keeps_link && !is_in_doubt;
+        let resumes = is_known && keeps_link && !is_in_doubt && !has_gap;
         if !resumes {
             self.doubt(key, native);
         }
@@ -453,6 +460,7 @@ impl Introduced {
             native,
             user_tag: UserTag::read(payload),
             known_as: KnownAs::read(payload),
+            discarded: 0,
             repeats: payload.decode().ok().map(|it: Repeat| it.repeats),
             payload: Some(payload.as_cbor())
                 .filter(|it| it.len() as u64 <= MAX_INTRODUCTION_BYTES)
