@@ -58,6 +58,13 @@ impl<T: Ticket> Engine<T> {
             vanished,
         } = Contents::load(disk, &config, seed)?;
         let has_lost_marker = !volume.has_marker() && (volume.has_reserve() || !stores.is_empty());
+        let doubt = if has_lost_marker {
+            Some("the spool's marker is missing, so records may have been deleted with it")
+        } else {
+            (volume.is_marker_uncertain()).then_some(
+                "the spool's marker has a bad sector, so its counts of lost records may be wrong",
+            )
+        };
         volume.claim()?;
         (stores.iter_mut()).for_each(|(_, store)| store.raise_tally(&mut volume));
         let mut this = Self {
@@ -79,12 +86,9 @@ impl<T: Ticket> Engine<T> {
             has_new_sends: false,
             is_delivering: true,
         };
-        if has_lost_marker {
-            let error = io::Error::other(
-                "the spool's marker is missing, so records may have been deleted with it",
-            );
-            this.cx
-                .notify(None, Notice::Storage(StorageError::of(error)));
+        if let Some(doubt) = doubt {
+            let error = StorageError::of(io::Error::other(doubt));
+            this.cx.notify(None, Notice::Storage(error));
         }
         this.cx.notify(None, Notice::Damaged(vanished));
         for (destination, store) in stores {

@@ -88,7 +88,8 @@ impl Segment {
         let mut this = Self::new(name, len.try_into().unwrap_or(u32::MAX));
         let salt = this.salt();
         let (slots, value) = Slots::load(disk, &this.name, salt)?;
-        this.slots = slots;
+        // The next save replaces a slot that could not be read, after which the records count in the tally again.
+        (this.has_unsaved_marks, this.slots) = (slots.is_uncertain, slots);
         this.marks = Marks::decode(&value).unwrap_or_else(Marks::new);
         (this.saved_end, this.durable) = (this.marks.end(), this.marks.count());
         let offsets = this.marks.end()..this.allocated;

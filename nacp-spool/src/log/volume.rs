@@ -93,6 +93,11 @@ impl Volume {
         self.marker.is_some()
     }
 
+    /// Returns whether a bad sector may hide newer counts.
+    pub(crate) fn is_marker_uncertain(&self) -> bool {
+        self.marker.as_ref().is_some_and(|it| it.is_uncertain)
+    }
+
     pub(crate) const fn has_reserve(&self) -> bool {
         self.reserved > 0
     }
@@ -233,8 +238,7 @@ impl Volume {
 
     /// Saves the losses and the tally if they have changed. A marker that somebody has deleted is created again.
     pub(crate) fn save_marker(&mut self) -> Result<(), StorageError> {
-        let is_uncertain = self.marker.as_ref().is_some_and(|it| it.is_uncertain);
-        if Some((self.losses, self.tally)) == self.saved && !is_uncertain {
+        if Some((self.losses, self.tally)) == self.saved && !self.is_marker_uncertain() {
             return Ok(());
         }
         self.saved = None;

@@ -455,6 +455,19 @@ fn records_that_vanish_beside_a_bad_sector_are_counted_by_the_next_complete_open
 }
 
 #[test]
+fn a_bad_sector_in_the_slots_is_reported_and_leaves_the_records_in_the_tally() {
+    let mut world = waiting(Config::default(), 3);
+    world.stop(Stop::Close);
+    world.faults(|faults| faults.bad_byte = Some(0));
+    world.start();
+    world.run(6 * SECOND);
+    assert!(matches!(world.notices.first(), Some(Notice::Storage(_))));
+    world.faults(|faults| faults.bad_byte = None);
+    world.delete_segment();
+    assert_eq!(world.status().damaged, 3);
+}
+
+#[test]
 fn a_steady_sender_does_not_write_the_tally() {
     let mut world = started(Config::default());
     for _ in 0..200 {
