@@ -911,7 +911,7 @@ export interface Watch<T = any> {
   readonly name: string;
   /**
    * The newest value, or `undefined` before the first. Reading it does not affect `recv`, and it remains after the watch has ended.
-   * A `Connection` that becomes `unauthorized` clears it, and calls `onstate`.
+   * A change of user clears it, and so does a `Connection` that becomes `unauthorized`. Both call `onstate`.
    */
   readonly latest: T | undefined;
   /** Whether the present stream has had a value and is not paused, and the link is online. It stays true until a silent outage is noticed. */

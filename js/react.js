@@ -115,16 +115,12 @@ async function followStream(open, publish, signal) {
     items.push(item);
     timer ??= setTimeout(flush, RENDER_INTERVAL);
   };
-  /** @param {{ next: number }} position A keyed job that starts over at another process sends its parts again. */
-  const restart = ({ next }) => {
-    if (next === 0) items.length = 0;
-  };
   try {
     const source = await open();
     if (!source) return;
     const isStream = source[Symbol.asyncIterator] || source.getReader;
     if (!isStream) throw new TypeError("the function of `useStream` must return a stream, a job or an async iterable");
-    if ("onresume" in source) source.onresume = restart;
+    if ("onresume" in source && !source.skipsRepeats) onRestart(source, () => (items.length = 0));
     // A job whose response nobody has asked for reports its refusal on the console.
     const response = Promise.resolve(typeof source.response === "function" ? source.response() : undefined);
     response.catch(ignore);
@@ -135,6 +131,19 @@ async function followStream(open, publish, signal) {
   } finally {
     clearTimeout(timer);
   }
+}
+
+/**
+ * Calls `onrestart` before a keyed job sends all its parts again, as at another process.
+ * @param {Pick<import("./client.js").Job, "onresume">} job
+ * @param {() => void} onrestart
+ */
+function onRestart(job, onrestart) {
+  const { onresume } = job;
+  job.onresume = (position) => {
+    if (position.next === 0) onrestart();
+    onresume?.(position);
+  };
 }
 
 /**

@@ -264,7 +264,7 @@ test("the tab's next page ends the handlers of one that could not unregister", a
   const stop = first.onStateChange(() => (stop(), page.dispatchEvent(new Event("pagehide"))));
   app.links.get(id).channel.close();
   await becomes(first, "closed");
-  assert.deepEqual([[...stored.values()], signals[0].aborted], [[id], false]);
+  assert.deepEqual([Array.from(stored.values(), (text) => JSON.parse(text).app), signals[0].aborted], [[id], false]);
 
   const second = connect(t, `chat@${address}`);
   assert.deepEqual([await second.request("caller"), signals[0].aborted, stored.size], [id, true, 0]);

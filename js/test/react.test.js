@@ -386,7 +386,7 @@ test("a logout discards a watch's value and the user, and the next login has ano
   user = "bob";
   connection.reauthenticate();
   await watch.reaches(({ value }) => value === "bob");
-  assert.deepEqual([...new Set(key.commits.map(({ state }) => state))], ["ann", undefined, "bob"]);
+  assert.deepEqual(key.commits.map(({ state }) => state).filter((tag, at, all) => at === 0 || tag !== all[at - 1]), ["ann", undefined, "bob"]);
 });
 
 test("a job that starts over replaces its items", async (t) => {

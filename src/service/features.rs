@@ -7,8 +7,8 @@ macro_rules! conditional {
         #[doc(hidden)]
         #[macro_export]
         macro_rules! $exported {
-                                            ($d($d tokens:tt)*) => { $d($d tokens)* };
-                                        }
+                                                    ($d($d tokens:tt)*) => { $d($d tokens)* };
+                                                }
 
         #[cfg(not(feature = $feature))]
         #[doc(hidden)]

@@ -26,6 +26,8 @@ export class ClientApp extends Core {
 
   isAtMostOnce = true;
   server = super.link(UNNAMED);
+  /** @type {string | undefined} The tag of the last admission, unless a refusal has followed it. */
+  user;
   /** @type {Error | undefined} Why the latest dial failed, until the link is online. */
   error;
   /** @type {(() => void) | undefined} Called whenever `state` may have changed. */
@@ -45,10 +47,6 @@ export class ClientApp extends Core {
     if (this.server.state === "online") return "online";
     if (this.server.barredBy === "unauthorized") return "unauthorized";
     return this.#isConnecting ? "connecting" : "offline";
-  }
-
-  get user() {
-    return this.state === "unauthorized" ? undefined : this.logins.knownAs(this.server.app)?.knownAs;
   }
 
   /**
@@ -118,6 +116,7 @@ export class ClientApp extends Core {
   /** @param {Link} link */
   changed(link) {
     if (link.state === "online") {
+      this.user = this.logins.knownAs(link.app)?.knownAs;
       [this.#isConnecting, this.error] = [false, undefined];
       this.#others?.clear();
     }
@@ -129,6 +128,7 @@ export class ClientApp extends Core {
   handleDialFailure(error) {
     [this.#isConnecting, this.error] = [false, error];
     if (error instanceof RequestError && error.reason === "unauthorized") {
+      this.user = undefined;
       this.server.bar("unauthorized");
       this.server.drop("unauthorized");
       // Keyed jobs wait for a change of the link, which may have been dropped already.

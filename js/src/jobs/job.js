@@ -131,6 +131,10 @@ export class Job extends Stream {
     return this.#hasPartNumbers ? this.#parts.missed : undefined;
   }
 
+  get skipsRepeats() {
+    return Boolean(this.#options.skipRepeats);
+  }
+
   get repeatedParts() {
     return this.#hasPartNumbers ? this.#parts.repeated : undefined;
   }

@@ -221,14 +221,14 @@ export class Watch {
 
   #handleLinkChange() {
     const reason = this.#link.allows(this.#login) ? this.#link.finalReason : "user-changed";
+    if (reason === "user-changed" || this.#link.barredBy === "unauthorized") this.#forgetValue();
     // After `disconnect`, a watch ends like a request that was open, and not like a new one.
     if (reason) return this.#finish(new RequestError(reason === "no-route" ? "peer-gone" : reason), true);
-    if (this.#link.barredBy === "unauthorized") this.#forgetValue();
     this.#wakeAttempt?.();
     this.#reportState();
   }
 
-  /** After a logout, the page must not go on showing the user's data. */
+  /** After a logout or another login, the page must not go on showing the user's data. */
   #forgetValue() {
     if (this.latest === undefined) return;
     [this.latest, this.#isUnread] = [undefined, false];

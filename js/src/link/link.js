@@ -279,6 +279,7 @@ export class Link {
   bar(reason) {
     this.barredBy = reason;
     this.reviewHeld();
+    this.#notifyObservers();
   }
 
   /** The next connection may be another user's. */

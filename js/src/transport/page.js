@@ -1,6 +1,11 @@
 // @ts-check
 // The events of a browser after which connections may be dead, or possible again.
 
+import { withoutQuery } from "../base/error.js";
+
+/** Milliseconds in which a tab's next page may take an app id. Later, the tab may have been duplicated with it. */
+const HANDOVER = 30_000;
+
 /**
  * Calls `onchange` when the page becomes visible, or when it or a web worker goes online. Returns the function that ends this.
  * @param {() => void} onchange
@@ -33,19 +38,24 @@ export function watchPageEnd(onend) {
  * @param {string} app
  */
 export function leaveAppId(target, app) {
-  withTabStorage((storage) => storage.setItem(`nacp:${target}`, app));
+  withTabStorage((storage) => storage.setItem(keyOf(target), JSON.stringify({ app, at: Date.now() })));
 }
 
 /**
- * Returns and removes the app id that this tab's previous page has left. So a duplicated tab finds none.
+ * Returns and removes the app id that this tab's previous page has just left.
  * @param {string} target
  */
 export function takeAppId(target) {
   return withTabStorage((storage) => {
-    const app = storage.getItem(`nacp:${target}`);
-    storage.removeItem(`nacp:${target}`);
-    return app ?? undefined;
+    const { app, at } = JSON.parse(storage.getItem(keyOf(target)) ?? "{}");
+    storage.removeItem(keyOf(target));
+    return typeof app === "string" && Date.now() - at < HANDOVER ? app : undefined;
   });
+}
+
+/** @param {string} target Its query may have a token. */
+function keyOf(target) {
+  return `nacp:${withoutQuery(target)}`;
 }
 
 /**
