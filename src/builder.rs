@@ -600,12 +600,16 @@ impl Builder {
         #[cfg(feature = "axum")]
         {
             use crate::axum::{RouteError, Settings};
-            options.extension = Some(Box::new(Settings(match () {
-                () if !self.admits_everybody && !has_policy => Err(RouteError::NoPolicy),
-                () if is_open_hub => Err(RouteError::OpenHub),
-                () if self.admits_everybody || self.isolates_users || has_rights => Ok(shared_port),
-                () => Err(RouteError::NoIsolation),
-            })));
+            let port = if !self.admits_everybody && !has_policy {
+                Err(RouteError::NoPolicy)
+            } else if is_open_hub {
+                Err(RouteError::OpenHub)
+            } else if self.admits_everybody || self.isolates_users || has_rights {
+                Ok(shared_port)
+            } else {
+                Err(RouteError::NoIsolation)
+            };
+            options.extension = Some(Box::new(Settings(port)));
         }
         options.fabric = self.fabric;
         options.storage = self.storage.map(|storage| storage.inner);

@@ -329,6 +329,28 @@ async fn at_most_once_replays_a_call_only_to_the_same_process() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn at_most_once_still_resubmits_a_keyed_job() {
+    let mut pair = Pair::with(16, NApp::builder("caller").at_most_once()).await;
+    pair.faults.down(Flow::Swallow);
+    let mut job = pair
+        .caller
+        .run("worker", "job", &())
+        .key("a")
+        .await
+        .unwrap();
+    settle().await;
+    pair.disconnect().await;
+    pair.worker.terminate_now();
+    settle().await;
+    let mut contexts;
+    (pair.worker, contexts) = start_worker(&pair.wire, 16, &pair.calls).await;
+    pair.reconnect().await;
+    let ctx = contexts.try_recv().unwrap();
+    ctx.respond(&42).await.unwrap();
+    assert_eq!(job.response::<u32>().await, Ok(42));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unacknowledged_call_runs_again_on_a_restarted_worker() {
     let mut pair = Pair::new(16).await;
     pair.faults.down(Flow::Swallow);

@@ -9,7 +9,7 @@ use nacp::auth::{Admission, Allowed, Applicant, Grants};
 use nacp::axum::{RouteError, route};
 use nacp::hub::HubConfig;
 use nacp::store::JobStore;
-use nacp::{Builder, NApp, RequestHeaders};
+use nacp::{Builder, HandlerError, NApp, RequestHeaders};
 use nacp_test_support::deadline::within;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -129,5 +129,36 @@ async fn the_policy_sees_the_request_and_the_address_of_the_client() -> Outcome 
         assert_eq!(applicant.headers.get("cookie"), Some("session=7"));
         assert_eq!(applicant.proof.path.as_deref(), Some("/api/nacp?room=1"));
     }
+    Ok(())
+}
+
+/// Hides its sockets from the route, as a listener with TLS does.
+struct Wrapping(TcpListener);
+
+impl axum::serve::Listener for Wrapping {
+    type Io = Box<TcpStream>;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
+        let (stream, address) = self.0.accept().await.unwrap();
+        (Box::new(stream), address)
+    }
+
+    fn local_addr(&self) -> std::io::Result<Self::Addr> {
+        self.0.local_addr()
+    }
+}
+
+#[tokio::test]
+async fn a_call_works_over_a_stream_that_is_no_plain_socket() -> Outcome {
+    let double = async |number: u32| Ok::<_, HandlerError>(2 * number);
+    let app = NApp::builder("chat").ability("double", double);
+    let router = Router::new().route("/", route(&app.admit_everybody().start().await?)?);
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let target = format!("chat@ws://{}", listener.local_addr()?);
+    tokio::spawn(axum::serve(Wrapping(listener), router).into_future());
+    let page = NApp::builder("page").start().await?;
+    page.connect(target).await?;
+    assert_eq!(page.request::<u32>("chat", "double", &21).await?, 42);
     Ok(())
 }
