@@ -241,8 +241,8 @@ export interface Warning {
   name: string;
   /**
    * For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`.
-   * `result-discarded` means that this worker has closed or lost its hub before that received an outcome. Without `onwarning`, that
-   * and `not-accepted` are written to the console.
+   * `result-discarded` means that this worker has closed or lost its hub before that received an outcome. Without `onwarning`, that,
+   * `not-accepted` and `watch-failed` (under `keepTrying`) are written to the console.
    */
   reason: string;
   /** The peer concerned. */

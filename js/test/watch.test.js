@@ -223,7 +223,8 @@ test("17.9: any other error ends a watch after its unread value", async (t) => {
 });
 
 test("17.9.5: `keepTrying` reopens a watch after each error response, with the backoff", async (t) => {
-  const { watch, server, advance } = await watching(t, { keepTrying: true });
+  const { app, watch, server, advance } = await watching(t, { keepTrying: true });
+  app.onwarning = () => {};
   const failures = [undefined, "aborted", "expired", "panicked"].map((kind) => ["processor-failed", { kind }]);
   const rejections = [undefined, "bad-argument", "unsupported"].map((kind) => ["processor-rejected", { kind }]);
   for (const [index, [reason, payload]] of [FORBIDDEN, ...MISSING, ...failures, ...rejections].entries()) {
@@ -235,6 +236,17 @@ test("17.9.5: `keepTrying` reopens a watch after each error response, with the b
   }
   await server.send(1);
   assert.deepEqual([await watch.recv(), watch.lastError], [1, undefined]);
+});
+
+test("`keepTrying` warns whenever the cause changes", async (t) => {
+  const { app, server, advance } = await watching(t, { keepTrying: true });
+  const warnings = [];
+  app.onwarning = ({ reason, error }) => warnings.push([reason, error.reason]);
+  for (const response of [FORBIDDEN, FORBIDDEN, ["processor-failed", {}], FORBIDDEN]) {
+    await server.respond(...response);
+    await advance(1000);
+  }
+  assert.deepEqual(warnings, ["forbidden", "processor-failed", "forbidden"].map((cause) => ["watch-failed", cause]));
 });
 
 for (const [kind, end] of [

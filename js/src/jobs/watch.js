@@ -20,6 +20,7 @@ import { keepUnproxied } from "../base/unproxied.js";
  * @property {(login: number) => boolean} allows
  * @property {string | undefined} finalReason
  * @property {string | undefined} barredBy
+ * @property {(name: string, error: RequestError) => void} reportReopening
  * @property {Error | undefined} connectionError
  * @property {(observer: () => void) => () => void} observe
  */
@@ -54,6 +55,7 @@ export class Watch {
   #unobserve;
   #unwatchSignal;
   #reopening;
+  #keepsTrying;
   #login;
   #link;
 
@@ -67,6 +69,7 @@ export class Watch {
     this.name = name;
     this.#link = link;
     this.#login = link.currentLogin;
+    this.#keepsTrying = keepTrying;
     this.#reopening = new Reopening({ hasHeaderFunction: typeof headers === "function", keepsTrying: keepTrying });
     this.#unwatchSignal = signal && onAbort(signal, () => this.#abort(signal.reason));
     this.#unobserve = link.observe(() => this.#handleLinkChange());
@@ -163,6 +166,7 @@ export class Watch {
       } catch (error) {
         const delay = this.#reopening.handleFailure(error, performance.now(), Math.random());
         if (this.#end || delay === undefined) throw error;
+        if (this.#keepsTrying) this.#reportIfNew(error);
         this.lastError = error;
         this.#job = undefined;
         this.#reportState();
@@ -206,6 +210,16 @@ export class Watch {
       this.#headerDeadline = new Deadline(() => reject(new Error("the header function timed out")), HEADER_TIMEOUT);
       Promise.resolve(source()).then(resolve, reject);
     }).finally(() => this.#headerDeadline?.cancel());
+  }
+
+  /**
+   * Such a watch would otherwise wait in silence for ever, as with a misspelt name.
+   * @param {unknown} error
+   */
+  #reportIfNew(error) {
+    const last = this.lastError instanceof RequestError ? this.lastError : undefined;
+    const isResponse = error instanceof RequestError && error.payload !== undefined;
+    if (isResponse && (error.reason !== last?.reason || error.kind !== last.kind)) this.#link.reportReopening(this.name, error);
   }
 
   /** @param {unknown} value */

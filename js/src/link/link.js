@@ -538,6 +538,11 @@ export class Link {
     this.#napp.warn({ name: "napp:internal:job:warning", reason: "not-accepted", app: this.app, key, error }, text);
   }
 
+  reportReopening(name, error) {
+    const text = `the watch ${JSON.stringify(name)} has failed, and keeps trying: ${error.message}`;
+    this.#napp.warn({ name: "napp:internal:job:warning", reason: "watch-failed", app: this.app, error }, text);
+  }
+
   /** Drops the link because the peer exceeded a limit. */
   evict(limit) {
     this.#warn("nact:peer:error", "limit-reached", limit);
