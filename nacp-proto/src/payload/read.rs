@@ -4,6 +4,7 @@ mod access;
 mod adaptations;
 mod buffered;
 mod coercion;
+mod date_errors;
 mod error;
 mod iso_date;
 mod items;

@@ -3,7 +3,7 @@ use std::fmt::{self, Write};
 
 use serde::de::{self, Unexpected};
 
-use super::{coercion, refusal};
+use super::{date_errors, refusal};
 use crate::scan::{Head, Major, ScanError};
 
 /// An error from deserializing a payload.
@@ -76,7 +76,7 @@ pub(super) fn refused() -> Refused {
 /// Observes each error message as it is created.
 fn observe(message: &str) {
     refusal::observe(message);
-    coercion::observe(message);
+    date_errors::observe(message);
     let mut counts = refused();
     let expected = message.strip_prefix("invalid type: map, expected ");
     if matches!(expected, Some("IP address" | "socket address")) {

@@ -4,7 +4,7 @@ use super::adaptations::{Adaptations, PRIMITIVES};
 use super::coercion::{self, Coercion};
 use super::error::{Refused, refused};
 use super::path::{self, Position};
-use super::{Pass, PayloadReadError, Reader, Result, refusal, remedy};
+use super::{Pass, PayloadReadError, Reader, Result, date_errors, refusal, remedy};
 use crate::payload::rewrite::rewrite;
 use crate::scan::{Major, Scanner};
 use crate::write;
@@ -181,9 +181,9 @@ fn coerced(cbor: &[u8], furthest: &mut Failure, target: &mut dyn Target) -> bool
     if furthest.lacks_field() || !coercion::applies_to(cbor) {
         return false;
     }
-    let (before, mut as_text) = (coercion::millis_wanted(), furthest.clone());
+    let (before, mut as_text) = (date_errors::millis_wanted(), furthest.clone());
     let is_read = adapted_forms(cbor, Some(Coercion::DatesAsText), &mut as_text, target);
-    if coercion::millis_wanted() != before {
+    if date_errors::millis_wanted() != before {
         return adapted_forms(cbor, Some(Coercion::DatesAsMillis), furthest, target);
     }
     *furthest = as_text;
