@@ -19,9 +19,9 @@ function launch(t, file, args, flags = []) {
 
 const sleepless = (query = "") => [`--import=${new URL(`sleepless.js${query}`, import.meta.url)}`];
 
-test("the guide quotes the backend verbatim", async () => {
+test("the example's README quotes the backend verbatim", async () => {
   const read = (path) => readFile(new URL(path, import.meta.url), "utf8");
-  const [, excerpt] = /```js\n(.*?)```/s.exec(await read("../../docs/guide/browsers.md"));
+  const [, excerpt] = /```js\n(.*?)```/s.exec(await read("../examples/reports/README.md"));
   assert.ok((await read("../examples/reports/backend.js")).includes(excerpt));
 });
 

@@ -42,11 +42,11 @@ function controlNetwork() {
   globalThis.restore = () => (isCut = false);
 }
 
-test("17.9: the guide's page shows the newest value after a cut, a kill and a graceful restart", async (t) => {
+test("17.9: the README's page shows the newest value after a cut, a kill and a graceful restart", async (t) => {
   const address = `ws://${await reservedAddress()}`;
   const first = await startServer(t, address, 1);
   const operator = await (await member(t)).connect(`control@${address}`);
-  const html = `${example("../../docs/guide/browsers.md", "Show a live value", address)}<script>(${controlNetwork})()</script>`;
+  const html = `${example("../README.md", "Show a live value", address)}<script>(${controlNetwork})()</script>`;
   await open(html, async (page) => {
     const errors = [];
     page.on("pageerror", (error) => errors.push(error));
