@@ -1,3 +1,5 @@
+//! Makes untrusted text safe to print.
+
 use std::fmt::{self, Write};
 
 /// Text from elsewhere, shown on one line: control characters, and others that would move a
