@@ -42,6 +42,6 @@ export class Distance extends Simulator {
       const arrive = () => this.#process.queue("input", () => other().onmessage({ data }));
       clock.setTimeout(arrive, Math.round(busyUntil + roundTrip / 2 - clock.now));
     };
-    return { bufferedAmount: 0, send, close() {} };
+    return { readyState: 1, bufferedAmount: 0, send, close() {} };
   }
 }

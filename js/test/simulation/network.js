@@ -72,6 +72,10 @@ class Socket {
     return this.#network.sockets.has(this);
   }
 
+  get readyState() {
+    return this.isOpen ? 1 : 3;
+  }
+
   send(data) {
     if (!this.isOpen) return;
     this.host.onsend?.(data);
