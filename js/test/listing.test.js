@@ -67,7 +67,7 @@ test("drain refuses new work and waits for running handlers, until its timeout",
   const job = link.run("wait");
   await eventually(() => job.state.isAccepted);
   const drained = worker.drain();
-  await assert.rejects(link.run("wait").response(), { payload: { error: "the worker is draining", isUnavailable: true } });
+  await assert.rejects(link.run("wait").response(), { payload: { error: "the worker is draining", isUnavailable: true, isDraining: true } });
   await job.signal(1);
   assert.deepEqual([await job.response(), await drained], [1, true]);
 
@@ -83,7 +83,7 @@ test("drain answers running ability calls, even more than the send window holds"
   const calls = Promise.all(numbers.map((n) => link.request("slow", n)));
   await eventually(() => finish.length === numbers.length);
   const drained = worker.drain();
-  await assert.rejects(link.request("slow"), { payload: { error: "the worker is draining", isUnavailable: true } });
+  await assert.rejects(link.request("slow"), { payload: { error: "the worker is draining", isUnavailable: true, isDraining: true } });
   for (const resolve of finish) resolve();
   assert.deepEqual([await calls, await drained], [numbers, true]);
 });

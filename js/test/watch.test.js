@@ -5,71 +5,15 @@ import { getEventListeners } from "node:events";
 import { test } from "node:test";
 
 import { NApp, RequestError } from "../nacp.js";
-import { unreachable } from "../src/base/error.js";
 import { Reopening } from "../src/jobs/reopening.js";
-import { encode } from "../src/wire/cbor.js";
-import { CANCEL, SEGMENT, STOP, WORKER, encodePrefix, encodeSegment, parseSegment } from "../src/wire/segment.js";
-import { Wire, native, pair } from "./apps.js";
+import { CANCEL } from "../src/wire/segment.js";
+import { pair } from "./apps.js";
 import { collect, crash } from "./network.js";
-import { ack, ofType, range, request, requestsTo, scenario, settled, virtualTime, watch as observe } from "./scenario.js";
+import { range, request, scenario, settled, virtualTime, watch as observe } from "./scenario.js";
+import { Server } from "./stream-server.js";
 
 const DRAINED = ["processor-rejected", { isUnavailable: true, hasStarted: true }];
 const FORBIDDEN = ["forbidden", { isUnderstood: true }];
-
-/** A server that acts on the latest request for a watch. */
-class Server {
-  #offsets = new Map();
-  #wires = [];
-  #isUp = false;
-  #client;
-
-  constructor(client) {
-    this.#client = client;
-    client.open = async (address) => (this.#isUp ? this.wire : Promise.reject(unreachable(address, "")));
-  }
-
-  get wire() {
-    return this.#wires.at(-1);
-  }
-
-  get requests() {
-    return this.#wires.flatMap((wire) => requestsTo(wire, "NApp.stream"));
-  }
-
-  /** The flags of the client's segments, and the kinds of its other signals. */
-  get signals() {
-    return ofType(this.wire, "signal").map(({ meta, payload }) => parseSegment(payload)?.flags ?? meta.kind);
-  }
-
-  async up(instance = "1") {
-    await settled();
-    this.#wires.push(new Wire("server", "app"));
-    this.#isUp = true;
-    this.#client.networkChanged();
-    await this.wire.admit(native("1", { instance, wire: 2 }));
-    this.#isUp = false;
-    await settled();
-  }
-
-  send(...values) {
-    return this.sendBytes(values.map((value) => encode(value)).flatMap((item) => [...encodePrefix(item.length), ...item]));
-  }
-
-  sendBytes(data) {
-    const opening = this.requests.at(-1);
-    const [{ id }] = opening.payload;
-    const offset = this.#offsets.get(id) ?? 0;
-    this.#offsets.set(id, offset + data.length);
-    ack(this.wire, opening.id);
-    this.wire.say("signal", { meta: { parentId: SEGMENT, kind: "normal" }, payload: encodeSegment({ flags: WORKER | STOP, id, credit: 0, offset, data }) });
-    return settled();
-  }
-
-  respond(whyNotOk, payload) {
-    this.wire.answer(this.requests.at(-1), payload, { isOk: !whyNotOk, whyNotOk });
-    return settled();
-  }
-}
 
 /** Returns a `forever` client whose server is down. Each backoff is the longest possible. */
 async function client(t) {
@@ -414,4 +358,18 @@ test("17.9: a watch that is closed during its backoff or its header function lea
   supply({});
   await advance(5000);
   assert.deepEqual(server.requests, []);
+});
+
+test("17.9: the backoff ends when the link is online at another instance, but not at the same", async (t) => {
+  const { server, advance } = await watching(t);
+  await server.respond(...DRAINED);
+  server.wire.cut();
+  await server.up("1");
+  await advance(99);
+  assert.equal(server.requests.length, 1);
+  await advance(1);
+  await server.respond(...DRAINED);
+  server.wire.cut();
+  await server.up("2");
+  assert.equal(server.requests.length, 3);
 });

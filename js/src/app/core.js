@@ -67,6 +67,8 @@ export class Core {
   isClosed = false;
   /** Whether a transmitted request fails instead of being replayed to another instance of its peer, unless it is repeatable. */
   isAtMostOnce = false;
+  /** Whether an idle link leaves a draining peer (specification, section 4.10). */
+  leavesDraining = false;
   /** @type {((link: Link) => void) | undefined} Called whenever the state of a link has changed, also of one that the peer has dialled. */
   onlink;
   /** @type {((warning: Warning) => void) | undefined} Called whenever something is dropped, refused at a limit, or times out. */
@@ -125,7 +127,7 @@ export class Core {
     const links = [...this.#links.values()].filter((link) => !link.isAccepted && (link.isDirect || link.via || this.keeps(link)));
     // A link that goes offline calls the application, which may use any other.
     for (const link of links) link.expectUser();
-    for (const link of links) if (link.isDirect) link.endAdmission();
+    for (const link of links) if (link.isDirect) link.hangUp("reauthenticating");
     this.router.skipBackoff();
   }
 
@@ -150,6 +152,9 @@ export class Core {
 
   /** Closes the listeners and the unfinished handshakes of a subclass that has any. */
   stopAccepting() {}
+
+  /** Called before a link leaves a draining peer. */
+  handleDeparture() {}
 
   /** @param {object} message */
   encode(message) {

@@ -41,7 +41,11 @@ export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeou
 export const DEADLINE_EXCEEDED = Object.freeze({ error: "the caller's timeout has expired", kind: "deadline-exceeded" });
 
 /** The response of a worker that is shutting down. The caller tries another worker. */
-export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the worker is draining", isUnavailable: true } });
+export const DRAINING = Object.freeze({
+  isOk: false,
+  whyNotOk: "processor-rejected",
+  payload: { error: "the worker is draining", isUnavailable: true, isDraining: true },
+});
 
 /** The response to a request that follows this app's unregister. */
 export const LEAVING = Object.freeze({ ...DRAINING, payload: { error: "the app is disconnecting", isUnavailable: true } });

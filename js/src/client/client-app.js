@@ -15,7 +15,7 @@ import { leaveAppId, watchPageEnd } from "../transport/page.js";
 const UNNAMED = "*";
 
 export class ClientApp extends Core {
-  /** Whether the first dial, or the first after a reauthentication, is under way. */
+  /** Whether the first dial is under way, or the first after a reauthentication or a departure. */
   #isConnecting = true;
   /** @type {Set<string> | undefined} For an address that names no app: those that have answered in place of the server since it was online. */
   #others;
@@ -25,6 +25,7 @@ export class ClientApp extends Core {
   #unwatchPageEnd;
 
   isAtMostOnce = true;
+  leavesDraining = true;
   server = super.link(UNNAMED);
   /** @type {string | undefined} The tag of the last admission, unless a refusal has followed it. */
   user;
@@ -122,6 +123,10 @@ export class ClientApp extends Core {
     }
     super.changed(link);
     this.onchange?.();
+  }
+
+  handleDeparture() {
+    this.#isConnecting = true;
   }
 
   /** @param {Error} error */

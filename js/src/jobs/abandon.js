@@ -63,6 +63,10 @@ export class Notices {
     this.#link = link;
   }
 
+  get isIdle() {
+    return this.#unanswered === undefined;
+  }
+
   /** @param {string} id A dropped request that was transmitted. */
   add(id) {
     this.#waiting.add(id);

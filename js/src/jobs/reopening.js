@@ -1,5 +1,5 @@
 // @ts-check
-// Decides whether and when a watch opens its stream again (specification, section 17.9). It has no I/O and no clock.
+// Decides whether and when a watch or a resumed download opens another stream (specification, section 17.9). It has no I/O and no clock.
 
 import { RequestError } from "../base/error.js";
 

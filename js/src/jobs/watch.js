@@ -8,23 +8,12 @@ import { RequestError, StreamError } from "../base/error.js";
 import { checkFields } from "../base/fields.js";
 import { Reopening } from "./reopening.js";
 import { StreamJob } from "./streamjob.js";
-import { Deadline, MAX_TIMER, Sleeper } from "../base/timer.js";
+import { Deadline, MAX_TIMER } from "../base/timer.js";
 import { cooperate, queueTask, rejectCooperatively } from "../base/turn.js";
 import { keepUnproxied } from "../base/unproxied.js";
+import { LinkWaiter } from "./waiter.js";
 
-/**
- * What a watch needs of its link, beyond what its streams do.
- * @typedef {object} ObservedLink
- * @property {string} state
- * @property {number} currentLogin
- * @property {(login: number) => boolean} allows
- * @property {string | undefined} finalReason
- * @property {string | undefined} barredBy
- * @property {(name: string, error: RequestError) => void} reportReopening
- * @property {Error | undefined} connectionError
- * @property {(observer: () => void) => () => void} observe
- */
-
+/** @typedef {import("./waiter.js").ObservedLink} ObservedLink */
 /** @typedef {import("../../nacp.js").WatchOptions} WatchOptions */
 
 /** Milliseconds. A header function that hangs would leave the watch stale. */
@@ -44,19 +33,15 @@ export class Watch {
   /** @type {Set<() => void>} The reads that wait for a value, in order. */
   #readers = new Set();
   #isWakeScheduled = false;
-  /** @type {((value?: unknown) => void) | undefined} Wakes the attempt that waits for the link. */
-  #wakeAttempt;
   /** @type {StreamJob | undefined} */
   #job;
-  #sleeper = new Sleeper();
   #deadline;
   /** @type {Deadline | undefined} */
   #headerDeadline;
-  #unobserve;
+  #waiter;
   #unwatchSignal;
   #reopening;
   #keepsTrying;
-  #login;
   #link;
 
   /**
@@ -68,11 +53,10 @@ export class Watch {
   constructor(link, name, argument, { timeout, headers, signal, keepTrying, convert }) {
     this.name = name;
     this.#link = link;
-    this.#login = link.currentLogin;
     this.#keepsTrying = keepTrying;
     this.#reopening = new Reopening({ hasHeaderFunction: typeof headers === "function", keepsTrying: keepTrying });
     this.#unwatchSignal = signal && onAbort(signal, () => this.#abort(signal.reason));
-    this.#unobserve = link.observe(() => this.#handleLinkChange());
+    this.#waiter = new LinkWaiter(link, () => this.#handleLinkChange());
     if (Number.isFinite(timeout)) this.#deadline = new Deadline(() => this.#timeOut(), Math.min(Number(timeout), MAX_TIMER));
     if (signal?.aborted) this.#abort(signal.reason);
     this.#handleLinkChange();
@@ -170,7 +154,7 @@ export class Watch {
         this.lastError = error;
         this.#job = undefined;
         this.#reportState();
-        await this.#sleeper.sleep(delay);
+        await this.#waiter.backOff(delay);
       }
     }
   }
@@ -183,12 +167,13 @@ export class Watch {
   async #attempt(argument, source) {
     this.#reopening.handleAttempt(performance.now());
     // The link comes first, so that an outage neither ages a token nor causes calls for new ones.
-    while (!this.#end && this.#link.state !== "online") await new Promise((resolve) => (this.#wakeAttempt = resolve));
+    while (!this.#end && this.#link.state !== "online") await this.#waiter.changed();
     if (this.#end) return;
+    this.#waiter.handleAttempt();
     const headers = typeof source === "function" ? await this.#computeHeaders(source) : source;
     if (this.#end) return;
     this.#reopening.handleRequest(performance.now());
-    this.#job = new StreamJob(this.#link, this.name, argument, { headers, isNeverHeld: true, login: this.#login });
+    this.#job = new StreamJob(this.#link, this.name, argument, { headers, isNeverHeld: true, login: this.#waiter.login });
     this.#job.onstate = () => {
       this.#reopening.handleStatus(performance.now());
       this.#reportState();
@@ -234,11 +219,9 @@ export class Watch {
   }
 
   #handleLinkChange() {
-    const reason = this.#link.allows(this.#login) ? this.#link.finalReason : "user-changed";
-    if (reason === "user-changed" || this.#link.barredBy === "unauthorized") this.#forgetValue();
-    // After `disconnect`, a watch ends like a request that was open, and not like a new one.
-    if (reason) return this.#finish(new RequestError(reason === "no-route" ? "peer-gone" : reason), true);
-    this.#wakeAttempt?.();
+    const error = this.#waiter.finalError;
+    if (error?.reason === "user-changed" || this.#link.barredBy === "unauthorized") this.#forgetValue();
+    if (error) return this.#finish(error, true);
     this.#reportState();
   }
 
@@ -258,8 +241,7 @@ export class Watch {
   }
 
   #timeOut() {
-    const cause = this.#link.connectionError ?? this.lastError;
-    this.#finish(Object.assign(new RequestError("timeout"), cause !== undefined && { cause }), true);
+    this.#finish(this.#waiter.timeoutError(this.lastError), true);
   }
 
   /** @param {unknown} reason */
@@ -278,12 +260,10 @@ export class Watch {
     if (isFailure) this.lastError = error;
     this.#deadline?.cancel();
     this.#headerDeadline?.cancel();
-    this.#sleeper.close();
-    this.#unobserve();
+    this.#waiter.close();
     this.#unwatchSignal?.();
     this.#job?.cancel();
     this.#job = undefined;
-    this.#wakeAttempt?.();
     this.#wakeReaders();
     this.#reportState();
   }

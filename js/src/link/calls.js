@@ -56,6 +56,8 @@ export class Calls {
   #drained = new Set();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #probeTimer;
+  /** @type {(() => void) | undefined} Called whenever a call has ended. */
+  onended;
   #notices;
   #link;
   #sender;
@@ -73,6 +75,11 @@ export class Calls {
       remove: (id) => sender.outbox.take(id),
       charge: (bytes) => link.account.set("notices", bytes),
     });
+  }
+
+  /** Whether no message awaits a response. */
+  get isIdle() {
+    return this.#byId.size === 0 && this.#notices.isIdle;
   }
 
   /** @param {string} id */
@@ -289,6 +296,7 @@ export class Calls {
       call.unwatch?.();
       if (this.#byId.delete(id)) this.#drained.delete(call.drains);
       done(outcome);
+      this.onended?.();
     };
     /** @type {Call["lose"]} */
     const lose = (reason, isUnstarted) => {

@@ -90,7 +90,20 @@ export class Holder {
   /** Sends what is held in its original order, once the link is online. */
   flush() {
     this.#retried = undefined;
-    for (const request of [...this.#held.keys()].sort((one, other) => one.order - other.order)) this.#retry(request);
+    for (const request of this.#inOrder) this.#retry(request);
+  }
+
+  /** Moves what is held to the outbox of a link that has just gone offline, where later requests would otherwise get ahead of it. */
+  requeue() {
+    this.#retried = undefined;
+    for (const request of this.#inOrder) {
+      if (performance.now() >= request.until) this.#expire(request);
+      else if (this.#release(request)) this.#try(request);
+    }
+  }
+
+  get #inOrder() {
+    return [...this.#held.keys()].sort((one, other) => one.order - other.order);
   }
 
   /** Fails what is held if the peer is no longer waited for, or has named another user. */

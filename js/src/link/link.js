@@ -6,6 +6,7 @@ import { call } from "../base/callback.js";
 import { Calls } from "./calls.js";
 import { Encoded } from "../wire/cbor.js";
 import { CurrentMessages, describeRequests } from "./current.js";
+import { Departure } from "./departure.js";
 import { RequestError } from "../base/error.js";
 import { checkExtendedFields, checkFields, checkSignal } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
@@ -53,6 +54,7 @@ export class Link {
   #responder;
   #multiplexer;
   #holder;
+  #departure;
   #messageLull;
   #streamLull;
   #heartbeat;
@@ -107,6 +109,7 @@ export class Link {
       this.#warn("nacp:internal:ack:warning", "timeout");
       this.lose("ack-timeout");
     };
+    calls.onended = () => this.#departure?.review();
     sender.outbox.onlull = () => this.#check();
     sender.outbox.onempty = () => this.#responder.catchUp();
     // A gateway forwards only whole messages, so a hub would hear nothing during an upload, and end the lease.
@@ -302,9 +305,9 @@ export class Link {
   }
 
   /** Closes the link's own connection, and tells the app that no message has caused that (specification, rule 10.1.6). */
-  endAdmission() {
+  hangUp(reason) {
     if (this.peer.wire >= 2) this.control("ack", { parentId: CLOSING });
-    this.lose("reauthenticating");
+    this.lose(reason);
   }
 
   get holder() {
@@ -762,12 +765,31 @@ export class Link {
     if (parentId === RECEIPT) return this.#sender.outbox.handleReceipt();
     if (parentId !== KEEPALIVE) this.#sender.keepAlive();
     for (const id of [parentId, ...(more ?? [])]) this.#sender.outbox.take(id);
+    this.#departure?.review();
   }
 
   #answered(meta, payload) {
     if (this.#heartbeat.takeResponse(meta.parentId) || this.#sentinel.takeResponse(meta)) return;
     this.#responder.handleResponse(meta.parentId);
     this.#calls.handleResponse(meta, payload);
+    if (!meta.isOk && payload?.isUnavailable === true && payload.isDraining === true) this.#handleDraining();
+    this.#departure?.review();
+  }
+
+  #handleDraining() {
+    if (!this.#napp.leavesDraining || !this.isDirect || this.isAccepted || this.isGateway) return;
+    (this.#departure ??= new Departure({ isIdle: () => this.#isIdle, leave: () => this.#depart() })).mark();
+  }
+
+  /** Whether nothing would be lost with the session. An abort or a cancel that is under way would leave its handler running. */
+  get #isIdle() {
+    return this.#calls.isIdle && this.#responder.isIdle && this.waiting === 0 && !this.#multiplexer?.hasCancels;
+  }
+
+  #depart() {
+    this.#napp.handleDeparture();
+    this.hangUp("peer-draining");
+    this.#holder?.requeue();
   }
 
   #notified({ parentId, hitSubName: name, seq, joined }, payload, size) {
@@ -826,6 +848,7 @@ export class Link {
     this.#streamLull?.reset();
     this.#calls.stopProbing();
     this.#sentinel.stopWaiting();
+    this.#departure?.handleDisconnect();
     for (const gauge of ["socket", "reassembly"]) this.account.set(gauge, 0);
     return channel;
   }

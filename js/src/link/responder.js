@@ -78,6 +78,11 @@ export class Responder {
     return new Set([...this.#runs.keys(), ...this.#listeners.ids, ...this.#parts.keys(), ...this.#sender.outbox.served]);
   }
 
+  /** Whether every request of the peer has been answered. */
+  get isIdle() {
+    return this.#runs.size + this.#parts.size === 0;
+  }
+
   /**
    * @param {string} id
    * @param {{ kind: string, target?: string, parentId: string }} meta

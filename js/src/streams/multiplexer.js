@@ -67,6 +67,11 @@ export class Multiplexer {
     return this.#calling.size + this.#serving.size > 0;
   }
 
+  /** Whether a cancel has yet to be sent. */
+  get hasCancels() {
+    return this.#cancels.size > 0;
+  }
+
   /** Returns the pair for a new request. It is closed if this app has no memory for it. */
   open() {
     const { hasRoomForCall } = this.#share.ledger;
