@@ -4,7 +4,7 @@ import type {
   CallOptions, ConnectOptions, Job, Link, Options, RequestError, RequestOptions, RunOptions, StreamJob, StreamSource, Warning, Watch, WatchOptions,
 } from "./nacp.js";
 
-export { RequestError, StreamError, Tagged } from "./nacp.js";
+export { RequestError, StreamError, Tagged, resume } from "./nacp.js";
 export type {
   CallOptions, Job, JobState, JoinOptions, RequestOptions, RunOptions, StreamJob, StreamOptions, StreamSource, Subscription, Warning, Watch,
   WatchOptions,
@@ -31,7 +31,7 @@ export interface ConnectionOptions
 }
 
 /**
- * - `connecting`: the first dial, or the first after `reauthenticate`, is under way. Requests wait.
+ * - `connecting`: the first dial is under way, or the first after `reauthenticate` or after leaving a draining server. Requests wait.
  * - `online`
  * - `offline`: the connection was lost, or a dial has failed. Requests wait for their `timeout`, or else for `grace`.
  * - `unauthorized`: the server has refused the credentials. Requests fail at once, but watches and existing subscriptions wait.
@@ -48,6 +48,9 @@ export type Caller = Pick<Link, "request" | "run" | "stream" | "watch">;
  *
  * A call, a stream or a job without a key runs at most once. If it was transmitted, and the next connection leads to another process or
  * to a server that has forgotten the session, it fails with `session-lost` or `peer-gone`, and `RequestError.mayHaveRun` is set.
+ *
+ * Once a draining server has refused or interrupted a request, and no other awaits its response, the connection dials again to find the
+ * successor. Refused requests wait meanwhile, and keep their order.
  */
 export interface Connection extends Caller, Pick<Link, "subscribe" | "join"> {
   readonly state: ConnectionState;

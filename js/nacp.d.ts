@@ -904,6 +904,24 @@ export interface StreamJob<O = any, R = any, P = any> extends Pick<Job, "id" | "
 }
 
 /**
+ * Reads a series of downloads as one, which survives outages of any length, restarts and deploys. The loop gets each item once and in
+ * order, and ends only if a download has succeeded.
+ *
+ * ```ts
+ * for await (const token of resume((last?: Token) => chat.answer({ id, after: last?.cursor }))) show(token);
+ * ```
+ *
+ * `open` is called at once without an item. After an error that would reopen a watch, it is called with the last item that the loop has
+ * taken, once the link is online. Each call must open one download on the same link, and return it synchronously. The loop throws any
+ * other error of a download, and whatever `open` throws.
+ *
+ * The `timeout` of the first download covers the whole. That timeout, or a link that has ended, fails the loop after the items that have
+ * arrived. A `signal`, of `resume` or of the latest download, fails it at once, and so does a change of user, with `user-changed`. No item
+ * is delivered during a logout or a reauthentication. Leaving the loop cancels the download, and a pending read then rejects.
+ */
+export function resume<Item>(open: (last?: Item) => StreamJob<Item, any, any>, options?: { signal?: AbortSignal }): AsyncIterableIterator<Item>;
+
+/**
  * A value of another app. The watch keeps the newest one whether or not it is read, and reopens its stream after an outage or a restart.
  * `for await` reads like `recv`, but ends normally if the server ends the watch or `close` is called. Leaving the loop closes the watch.
  */

@@ -18,6 +18,7 @@ import { rejectCooperatively } from "./src/base/turn.js";
 import { keepUnproxied } from "./src/base/unproxied.js";
 import { fits } from "./src/wire/validation.js";
 
+export { resume } from "./src/jobs/resume.js";
 export { Tagged } from "./src/wire/cbor.js";
 export { RequestError, StreamError } from "./src/base/error.js";
 

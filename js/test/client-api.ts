@@ -48,6 +48,17 @@ has<number>()(await chat.attach(undefined, [new Uint8Array(1)]));
 has<number>()(await chat.store({ name: "a" }, []));
 for await (const token of chat.reply({ count: 1 }, { signal })) has<Token>()(token);
 for await (const token of chat.talk(["hi"])) has<Token>()(token);
+for await (const token of nacp.resume((last?: Token) => chat.reply({ count: last ? 1 : 2 }), { signal })) has<Token>()(token);
+for await (const token of nacp.resume(() => chat.reply({ count: 1 }))) has<Token>()(token);
+for await (const token of nacp.resume<Token>((last) => chat.reply({ count: last?.word.length ?? 0 }))) has<Token>()(token);
+// @ts-expect-error The function is synchronous.
+nacp.resume(async () => chat.reply({ count: 1 }));
+// @ts-expect-error A watch is not a download.
+nacp.resume(() => chat.room());
+// @ts-expect-error The first call has no item.
+nacp.resume((last: Token) => chat.reply({ count: last.word.length }));
+// @ts-expect-error The last item has the type of the items.
+nacp.resume((last?: number) => chat.reply({ count: last ?? 0 }));
 has<nacp.Watch<string[]>>()(chat.room());
 chat.room(undefined, { signal });
 chat.room({}, { signal });
@@ -90,6 +101,7 @@ has<Error | undefined>()(room.error);
 const reply = useStream(() => chat.reply({ count: 1 }), []);
 has<readonly Token[]>()(reply.items);
 if (chat.reply.isError(reply.error)) has<ChatError>()(reply.error.value);
+has<readonly Token[]>()(useStream(() => nacp.resume((last?: Token) => chat.reply({ count: last ? 1 : 2 })), []).items);
 const summary = useStream(() => (signal.aborted ? undefined : chat.summarize({ count: 1 })), []);
 has<readonly Token[]>()(summary.items);
 has<string | undefined>()(summary.result);

@@ -8,7 +8,7 @@ import { setImmediate as nextTask } from "node:timers/promises";
 
 import FakeTimers from "@sinonjs/fake-timers";
 import { parseHTML } from "linkedom";
-import { connect } from "nacp/client";
+import { connect, resume } from "nacp/client";
 import { useConnectionState, useStream, useUser, useWatch } from "nacp/react";
 import React, { StrictMode, createElement as h, useLayoutEffect } from "react";
 import { flushSync } from "react-dom";
@@ -401,4 +401,27 @@ test("a job that starts over replaces its items", async (t) => {
     },
   };
   assert.deepEqual((await mount(t, () => useStream(() => job, [])).done()).items, ["c", "d"]);
+});
+
+test("useStream reads a resumed download of 10,000 items in few renders, and cancels one on unmount", async (t) => {
+  const { app, connection } = await online(t);
+  const cursors = [];
+  let run;
+  app.stream("count", async function* ({ from }, context) {
+    cursors.push(from);
+    run = context;
+    for (let n = from; n < 10_000; n++) yield n;
+    if (from > 0) await once(context.signal, "abort");
+  });
+  const useCount = (first) => useStream(() => resume((last) => connection.stream("count", { from: last === undefined ? first : last + 1 })), [first]);
+  const startedAt = performance.now();
+  const { commits, done, reaches, render, unmount } = mount(t, useCount, 0);
+  assert.deepEqual(await done(), { items: Array.from({ length: 10_000 }, (_, n) => n), isDone: true, result: undefined, error: undefined });
+  // Each commit copies the items. A timer may fire a millisecond early, and StrictMode runs the first effect twice.
+  assert.ok(commits.length <= (performance.now() - startedAt) / 15 + 3, `${commits.length} commits`);
+  render(9999);
+  await reaches(({ items }) => items.length === 1);
+  unmount();
+  await until(() => run.signal.aborted);
+  assert.deepEqual(cursors, [0, 9999]);
 });

@@ -13,6 +13,8 @@ import { CrowdWorld } from "./simulation/crowd-world.js";
 import { deployPlans } from "./simulation/deploy-plan.js";
 import { DeployWorld } from "./simulation/deploy-world.js";
 import { plans } from "./simulation/plan.js";
+import { resumePlans } from "./simulation/resume-plan.js";
+import { ResumeWorld } from "./simulation/resume-world.js";
 import { streamPlans } from "./simulation/stream-plan.js";
 import { StreamWorld } from "./simulation/stream-world.js";
 import { watchPlans } from "./simulation/watch-plan.js";
@@ -29,6 +31,7 @@ for (const [subject, arbitrary, Simulation] of [
   ["crowd", crowdPlans, CrowdWorld],
   ["deploy", deployPlans, DeployWorld],
   ["watch", watchPlans, WatchWorld],
+  ["resume", resumePlans, ResumeWorld],
   ["balancer", balancerPlans, BalancerWorld],
 ]) {
   test(`the ${subject} invariants hold for every seed`, async () => {

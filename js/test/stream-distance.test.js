@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Distance } from "./simulation/distance.js";
+import { resume } from "../nacp.js";
 
 const [KIB, MIB] = [1 << 10, 1 << 20];
 const CHUNK = 32 * KIB;
@@ -75,3 +76,15 @@ for (const transfer of [download, upload]) {
     assert.ok(idle <= 4, `the path was idle for ${idle} round trips`);
   });
 }
+
+test("17.10: a resumed download of 10,000 small items takes as long as a plain one", async () => {
+  const serve = (worker) => worker.stream("tokens", () => Array.from({ length: 10_000 }, (_, cursor) => ({ cursor, text: "word" })).values());
+  const measure = (open) => new Distance({ roundTrip: ROUND_TRIP }).run(serve, async (link) => {
+    const startedAt = performance.now();
+    let count = 0;
+    for await (const { cursor } of open(link)) assert.equal(cursor, count++);
+    return [count, performance.now() - startedAt];
+  });
+  const plain = await measure((link) => link.stream("tokens"));
+  assert.deepEqual([plain, await measure((link) => resume(() => link.stream("tokens")))], Array(2).fill([10_000, 2 * ROUND_TRIP]));
+});

@@ -3,6 +3,7 @@
 
 import { encode } from "../wire/cbor.js";
 import { RequestError, StreamError, unsupportedStreams } from "../base/error.js";
+import { intercept } from "./intercept.js";
 import { Job } from "./job.js";
 import { LEAVE } from "./leave.js";
 import { Reader } from "../streams/reader.js";
@@ -24,7 +25,7 @@ import { keepUnproxied } from "../base/unproxied.js";
 /**
  * @typedef {object} InternalOptions
  * @property {(value: unknown) => unknown} [convert] Applied to each value that is sent.
- * @property {boolean} [isNeverHeld] A watch repeats its requests itself.
+ * @property {boolean} [isNeverHeld] A watch or a resumed download repeats its requests itself.
  * @property {number} [login]
  */
 
@@ -51,9 +52,10 @@ export class StreamJob {
    * @param {Link} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {import("../../nacp.js").StreamOptions & InternalOptions} options
+   * @param {import("../../nacp.js").StreamOptions & InternalOptions} given
    */
-  constructor(link, name, argument, { input, timeout, headers, signal, convert, isNeverHeld, login }) {
+  constructor(link, name, argument, given) {
+    const { input, timeout, headers, signal, convert, isNeverHeld, login } = intercept(this, link, given);
     this.name = name;
     this.#link = link;
     this.#convert = convert;
