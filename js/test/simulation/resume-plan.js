@@ -8,7 +8,7 @@ const wait = fc.oneof(record({ time: oneOf(0, 0, 1, 20, 300, 3000) }), record({ 
 const step = (weight, kind, fields) => ({ weight, arbitrary: record({ wait, kind: fc.constant(kind), ...fields }) });
 
 const steps = fc.oneof(
-  step(5, "download", { length: oneOf(0, 3, 30), writeTime: oneOf(0, 20, 400), readTime: oneOf(0, 0, 300) }),
+  step(5, "download", { length: oneOf(0, 3, 30), writeTime: oneOf(0, 20, 400), readTime: oneOf(0, 0, 300), isEndless: oneOf(false, false, true) }),
   step(1, "leave", { age: fc.nat(2) }),
   step(1, "watch"),
   step(7, "call", { work: oneOf(0, 50, 1500) }),

@@ -44,6 +44,8 @@ export class ResumeWorld extends Simulator {
     }
     await this.#expect("the server returns", () => !this.#isReplacing);
     await this.#expect("4.10: each watch reaches the newest server", () => this.#watches.every(({ latest }) => latest === this.#servers.length));
+    await this.#expect("17.10: each download gets its items", () => this.#downloads.every(({ taken, length, hasLeft }) => hasLeft || taken === length));
+    for (const { n, isEndless } of this.#downloads) if (isEndless) this.leave({ age: this.#downloads.length - 1 - n });
     await this.#expect("17.10: each download ends", () => this.#downloads.every(({ hasEnded }) => hasEnded));
     await this.#expect("each call ends", () => this.#calls.every(({ hasEnded }) => hasEnded));
     page.process.queue("program", () => this.#watches.forEach((watch) => watch.close()));
@@ -53,12 +55,12 @@ export class ResumeWorld extends Simulator {
     await this.#expect("no timer or memory remains", () => page.process.timers.size + page.app.memory.total === 0);
   }
 
-  download({ length, writeTime, readTime }) {
-    const download = { n: this.#downloads.length, length, readTime, taken: 0 };
+  download({ length, writeTime, readTime, isEndless }) {
+    const download = { n: this.#downloads.length, length, readTime, isEndless, taken: 0 };
     this.#downloads.push(download);
     const open = (last = 0) => {
       if (last !== download.taken) this.violate(`17.10: download ${download.n} reopens after ${last}, but ${download.taken} was taken`);
-      return this.#page.app.server.stream("count", { after: last, length, writeTime }, { signal: this.#signal });
+      return this.#page.app.server.stream("count", { after: last, length, writeTime, isEndless }, { signal: this.#signal });
     };
     this.#page.process.queue("program", async () => {
       download.items = resume(open, { signal: this.#signal });
@@ -136,7 +138,7 @@ export class ResumeWorld extends Simulator {
       if (item !== ++download.taken) this.violate(`17.10: download ${download.n} reads ${item} instead of ${download.taken}`);
       await sleep(download.readTime);
     }
-    if (download.taken !== download.length) this.violate(`17.10: download ${download.n} ends after ${download.taken} of ${download.length} items`);
+    if (download.isEndless || download.taken !== download.length) this.violate(`17.10: download ${download.n} ends early, after ${download.taken} items`);
   }
 
   /** Returns the newest server and schedules its successor, unless that is scheduled already. */
@@ -166,7 +168,7 @@ export class ResumeWorld extends Simulator {
     host.process.queue("input", () => {
       host.app = new NApp("server", { ...SETTINGS, abilities: { call: (n) => this.#work(this.#calls[n]) } });
       host.app.onwarning = () => {};
-      host.app.stream("count", (argument, run) => tracked(host.runs, run, count(argument)));
+      host.app.stream("count", (argument, run) => tracked(host.runs, run, count(argument, run)));
       host.app.stream("version", (_, run) => tracked(host.runs, run, constant(version, run)));
     });
   }
@@ -187,11 +189,12 @@ async function* tracked(runs, run, items) {
   }
 }
 
-async function* count({ after, length, writeTime }) {
+async function* count({ after, length, writeTime, isEndless }, { signal }) {
   for (let item = after + 1; item <= length; item++) {
     await sleep(writeTime);
     yield item;
   }
+  if (isEndless && !signal.aborted) await once(signal, "abort");
 }
 
 async function* constant(value, { signal }) {
