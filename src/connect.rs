@@ -122,6 +122,20 @@ impl Connect {
         self
     }
 
+    /// Looks for the successor of a [draining](crate::NApp::drain) peer without waiting for that peer to exit. Use it with
+    /// [`forever`](Self::forever) if a new server is up before the old one has stopped, as behind a proxy.
+    ///
+    /// Once the drain has refused or interrupted a request, and only watches, resumable downloads and subscriptions are open in
+    /// either direction, this app closes the connection and dials again. If it reaches the same process, the link continues, and the
+    /// next such try waits from 250 ms to 4 s. Requests that are made in between wait for the connection, within their timeouts.
+    ///
+    /// The old server cannot call this app once it has moved. The option has no effect if reconnecting is off, if either side is a
+    /// gateway, or if the peer's release is older than 0.2.6.
+    pub const fn leave_on_drain(mut self) -> Self {
+        self.dial.leaves_on_drain = true;
+        self
+    }
+
     /// Dials in the background, and redials until [`disconnect`](crate::NApp::disconnect) or termination. Returns at once.
     ///
     /// Calls, jobs, streams and subscribes wait for the peer, and for any app if the peer is a gateway or has yet to come online.

@@ -151,6 +151,9 @@ macro_rules! common {
             /// The handler is not interrupted. An endless stream or a long poll uses this to return early, so that a drain
             /// does not wait for its limit. From then on, its streams fail if the caller has been offline for 15 s.
             ///
+            /// If the handler then returns `Ok`, its reader takes the output for complete. So return an error if some is missing, or
+            /// make the method [`resumable`](crate::Handlers::resumable) instead.
+            ///
             /// # Cancel safety
             ///
             /// This method is cancel safe.

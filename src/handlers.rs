@@ -1,5 +1,6 @@
 use std::collections::HashSet;
 
+use nacp_jobs::Streaming;
 use nacp_jobs::wire::{BATCH_ABILITIES, RESERVED};
 use nacp_proto::{Decl, Entry, Payload, RequestKind};
 use nacp_runtime::{Incoming, Middleware, Registration};
@@ -165,6 +166,15 @@ macro_rules! handlers_of {
             pub fn cancel_abandoned(self) -> Self {
                 self.with(Handlers::set_cancels_abandoned)
             }
+
+            /// Declares that the readers of the most recently registered job [`resume`](crate::service::resume) it. A drain then
+            /// interrupts it at once, which its readers see as an error and never as its end. It is also
+            /// [cancelled](Self::cancel_abandoned) when its reader leaves. It is the option `resumable` of a service's method.
+            ///
+            /// The job must take a [`Sender`](crate::stream::Sender) and no `Receiver`. After any other handler, this logs a warning.
+            pub fn resumable(self) -> Self {
+                self.with(Handlers::set_resumable)
+            }
         }
     };
 }
@@ -272,6 +282,17 @@ impl Handlers {
         match self.registrations.last_mut() {
             Some(handler) => handler.cancels_abandoned = true,
             None => tracing::warn!("`cancel_abandoned` is ignored: register a handler first"),
+        }
+    }
+
+    pub(crate) fn set_resumable(&mut self) {
+        match self
+            .registrations
+            .last_mut()
+            .and_then(|it| it.streaming.as_mut())
+        {
+            Some(it @ (Streaming::Output | Streaming::Resumable)) => *it = Streaming::Resumable,
+            _ => tracing::warn!("`resumable` is ignored: call it after a job that has only output"),
         }
     }
 

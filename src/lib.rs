@@ -185,8 +185,8 @@ pub use {
 };
 
 #[cfg(doctest)]
-#[doc = include_str!("../docs/guide/assistants.md")]
-struct Guide;
+#[doc = include_str!("../docs/guide/answers.md")]
+struct AnswersGuide;
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/handlers.md")]
@@ -209,16 +209,8 @@ struct BrokenContractsOfHandlers;
 struct MiddlewareGuide;
 
 #[cfg(doctest)]
-#[doc = include_str!("../docs/guide/README.md")]
-struct Introduction;
-
-#[cfg(doctest)]
 #[doc = include_str!("../docs/guide/configuration.md")]
 struct ConfigurationGuide;
-
-#[cfg(doctest)]
-#[doc = include_str!("../docs/guide/delivery.md")]
-struct DeliveryGuide;
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/http-proxy.md")]
@@ -227,7 +219,3 @@ struct ProxyGuide;
 #[cfg(all(doctest, feature = "axum", feature = "typescript"))]
 #[doc = include_str!("../docs/guide/web.md")]
 struct WebGuide;
-
-#[cfg(doctest)]
-#[doc = include_str!("../docs/guide/nasdk.md")]
-struct NasdkGuide;

@@ -10,7 +10,8 @@
 //! | a [`Sender`](crate::stream::Sender), or both | [`Download`], a stream |
 //! | a [`JobContext`](crate::JobContext) or a [`TypedContext`](crate::jobs::TypedContext), and no stream | [`JobCall`] |
 //!
-//! For a method that returns a `watch::Receiver` of tokio, the client's method returns a [`Watch`].
+//! For a method that returns a `watch::Receiver` of tokio, the client's method returns a [`Watch`]. To read a download
+//! through outages and deploys, wrap it in [`resume`].
 //!
 //! Each has the options of a [request by name](crate::NApp::request), such as `timeout`, `header` and `within`,
 //! and fails with a [`CallError`](crate::CallError).
@@ -24,7 +25,8 @@ pub mod source_error;
 #[doc(hidden)]
 pub use features::{if_tower, if_typescript};
 pub use nacp_runtime::{
-    DetachedCall, Download, MethodCall, ServiceError, Source, Untyped, Upload, Watch,
+    DetachedCall, Download, MethodCall, Resume, ServiceError, Source, Untyped, Upload, Watch,
+    resume,
 };
 // Generated code uses these, so that its crate need not depend on them.
 #[doc(hidden)]

@@ -384,18 +384,19 @@ impl Endpoint {
         self.directory.revisit();
     }
 
-    /// Starts no more jobs, and refuses the queued ones that are not stored. Running jobs continue, but watches end.
+    /// Starts no more jobs, and refuses the queued ones that are not stored. Running jobs continue, but watches and
+    /// resumable downloads end.
     pub fn stop_accepting(&mut self, now: Instant) {
         self.touch(now);
         self.worker.stop_accepting(&mut self.io);
-        self.end_aborted_watches();
+        self.end_aborted_reopenable();
     }
 
     /// Starts no more jobs, interrupts the stored ones, and refuses the others that are queued.
     pub fn drain(&mut self, now: Instant) {
         self.touch(now);
         self.worker.drain(&mut self.io);
-        self.end_aborted_watches();
+        self.end_aborted_reopenable();
     }
 
     /// Settles the token when no handler runs and nothing remains to be written. After termination, only the handlers

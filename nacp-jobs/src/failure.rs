@@ -29,6 +29,9 @@ pub struct Failure {
     /// Whether the work had begun when its worker became unavailable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_started: bool,
+    /// Whether a drain is why it is unavailable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_draining: bool,
 }
 
 impl Failure {
@@ -105,6 +108,11 @@ impl Failure {
     pub(crate) const fn unavailable(mut self) -> Self {
         self.is_unavailable = true;
         self
+    }
+
+    pub(crate) const fn draining(mut self) -> Self {
+        self.is_draining = true;
+        self.unavailable()
     }
 
     pub(crate) fn read(payload: &Payload) -> Self {
@@ -209,10 +217,10 @@ pub(crate) fn no_stream_memory() -> Answer {
 }
 
 /// Without `has_started`, a caller could resend the request, whose stream id may still be on segments in transit.
-pub(crate) fn watch_drained() -> Answer {
-    let mut failure = Failure::new("the server is shutting down: open the watch again");
+pub(crate) fn stream_drained() -> Answer {
+    let mut failure = Failure::new("the server is shutting down: open the stream again");
     failure.has_started = true;
-    failure.unavailable().rejected()
+    failure.draining().rejected()
 }
 
 pub(crate) fn recalled() -> Answer {

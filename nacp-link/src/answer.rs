@@ -63,16 +63,19 @@ impl Answer {
     }
 
     /// `processor-rejected` for lack of capacity: the request did not start, and may be retried.
-    pub(crate) fn unavailable(error: &str) -> Self {
+    pub(crate) fn unavailable(error: &str, is_draining: bool) -> Self {
         #[derive(Serialize)]
         #[serde(rename_all = "camelCase")]
         struct Unavailable<'a> {
             error: &'a str,
             is_unavailable: bool,
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            is_draining: bool,
         }
         let payload = Payload::binary(&Unavailable {
             error,
             is_unavailable: true,
+            is_draining,
         });
         Self::not_ok("processor-rejected", payload.unwrap_or_default())
     }
@@ -129,6 +132,8 @@ struct Refusal {
     #[serde(default)]
     has_started: bool,
     #[serde(default)]
+    is_draining: bool,
+    #[serde(default)]
     error: String,
 }
 
@@ -146,6 +151,12 @@ pub(crate) fn is_unavailable(response: &Response) -> bool {
     let is_unstarted = |it: Refusal| it.is_unavailable && !it.has_started();
     matches!(why.as_str(), "processor-rejected" | "limit-reached")
         && response.payload.decode().is_ok_and(is_unstarted)
+}
+
+/// Returns whether a drain has refused or interrupted a request.
+pub(crate) fn is_from_drain(response: &Response) -> bool {
+    let is_draining = |it: Refusal| it.is_unavailable && it.is_draining;
+    !response.outcome.is_ok() && response.payload.decode().is_ok_and(is_draining)
 }
 
 /// Returns whether the payload of a refusal hands back work that has begun (specification, 4.9.4).

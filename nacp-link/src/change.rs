@@ -92,4 +92,6 @@ causes! {
     Reauthenticating = "reauthenticating",
     /// The app has admitted us as another user.
     UserChanged = "user-changed",
+    /// We closed the connection because the app drains, to look for its successor.
+    PeerDraining = "peer-draining",
 }

@@ -10,6 +10,7 @@
 //! | [`calls`] | response waiters, and our subscriptions |
 //! | [`liveness`] | heartbeats |
 //! | [`session`] | who the app is, and whether it has lost its state |
+//! | [`drain`] | whether and when it leaves a draining app |
 //! | [`memory`] | what the link is charged for |
 //!
 //! A part changes only its own fields, reads the [`Context`], and returns what concerns the others. [`Link`] routes
@@ -18,6 +19,7 @@
 mod calls;
 mod context;
 mod delivery;
+mod drain;
 mod inbound;
 mod leaving;
 mod lifecycle;
@@ -94,6 +96,8 @@ pub(crate) enum Due {
     Sentinel,
     /// A call has no response.
     Call,
+    /// The app drains, and the link is idle.
+    Departure,
     /// Other links may have released memory.
     Room,
 }
@@ -120,6 +124,7 @@ impl Link {
                 user: None,
                 state: State::Connecting { grace },
                 session: Session::new(id),
+                drain: None,
                 memory: Memory::new(account, config.memory_reserve()),
                 config,
             },
@@ -150,7 +155,8 @@ impl Link {
                 visit(deadline, Due::Leaving);
                 visit(self.calls.next_unregister(), Due::Unregister);
             }
-            State::Online { .. } | State::Dropped => {}
+            State::Online { .. } => visit(self.departure(), Due::Departure),
+            State::Dropped => {}
         }
         if state.is_online() {
             visit(self.outbound.ack_deadline(&self.cx), Due::Ack);
@@ -175,6 +181,7 @@ impl Link {
                 | Due::Unregister
                 | Due::Introduction
                 | Due::Call
+                | Due::Departure
                 | Due::Room => at,
             };
             if let Some(at) = at

@@ -37,6 +37,7 @@ use crate::service::Service;
 /// | `#[nacp(name = "stat")]` on a method | Replaces the name after the prefix. |
 /// | `#[nacp(cancel)]` or `#[nacp(cancel = false)]` on a method | Overrides the service's option. |
 /// | `#[nacp(sequential)]` on a method | Runs each caller's requests one after another. |
+/// | `#[nacp(resumable)]` on a download | Lets a drain interrupt it, because its clients `resume` it. Implies `cancel`. |
 /// | `#[nacp(at_most = 2)]` on a job or a stream | Limits its concurrency. |
 /// | `#[serde(…)]`, `#[schemars(…)]` or a doc comment on a parameter | Applies to its field in the argument. |
 ///

@@ -21,6 +21,7 @@ pub(crate) struct Method {
     pub(crate) parameters: Vec<Parameter>,
     pub(crate) result: Type,
     pub(crate) is_sequential: bool,
+    pub(crate) is_resumable: bool,
     /// Overrides the service's option.
     pub(crate) cancels: Option<bool>,
     pub(crate) at_most: Option<Expr>,
@@ -53,6 +54,7 @@ impl Method {
             item,
             result,
             is_sequential: false,
+            is_resumable: false,
             cancels: None,
             at_most: None,
         };
@@ -71,13 +73,17 @@ impl Method {
             self.wire_name = option.value()?.parse::<LitStr>()?.value();
         } else if option.path.is_ident("sequential") {
             self.is_sequential = true;
+        } else if option.path.is_ident("resumable") {
+            self.is_resumable = true;
         } else if option.path.is_ident("cancel") {
             self.cancels =
                 Some(!option.input.peek(Token![=]) || option.value()?.parse::<LitBool>()?.value);
         } else if option.path.is_ident("at_most") {
             self.at_most = Some(option.value()?.parse()?);
         } else {
-            return Err(option.error("expected `name`, `sequential`, `cancel` or `at_most`"));
+            return Err(
+                option.error("expected `name`, `sequential`, `resumable`, `cancel` or `at_most`")
+            );
         }
         Ok(())
     }
@@ -93,6 +99,10 @@ impl Method {
             "a method that returns a `watch::Receiver` takes only values and a `JobContext`"
         } else if self.watched().is_some() && self.cancels == Some(false) {
             "a method that returns a `watch::Receiver` is always cancelled when its client leaves"
+        } else if self.is_resumable && !matches!(self.kind(), Kind::Download { .. }) {
+            "only a download can be `resumable`: take a `Sender`, and no `Receiver`"
+        } else if self.is_resumable && self.cancels == Some(false) {
+            "a `resumable` method is always cancelled when its client leaves"
         } else if self.is_job() && count(Role::AbilityContext) > 0 {
             "a method with a stream is a job: take a `JobContext` instead of the `AbilityContext`"
         } else if self.at_most.is_some() && !self.is_job() {

@@ -77,6 +77,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
     let describe = summary(attributes).map(|text| quote!(.describe(#name, #text)));
     let cancel = service.cancels(method).then(|| quote!(.cancel_abandoned()));
     let sequential = method.is_sequential.then(|| quote!(.sequential()));
+    let resumable = method.is_resumable.then(|| quote!(.resumable()));
     let at_most = method.at_most.as_ref().map(|runs| quote!(.at_most(#runs)));
     let (conditions, allowed) = (select(attributes, &["cfg"]), method.allowed());
     let is_deprecated = !select(attributes, &["deprecated"]).is_empty();
@@ -85,7 +86,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
         #conditions #allowed #allow
         let __handlers = {
             #arguments
-            __handlers.#register(#name, #handler).skip_abandoned() #cancel #describe #sequential #at_most
+            __handlers.#register(#name, #handler).skip_abandoned() #cancel #describe #sequential #resumable #at_most
         };
     }
 }

@@ -69,8 +69,8 @@ use crate::serving::{Serving, handlers::Handlers};
 use backstop::Backstop;
 pub use call::Call;
 pub use client::{
-    DetachedCall, Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload,
-    Watch,
+    DetachedCall, Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Resume, Route, Source,
+    Upload, Watch, resume,
 };
 use deferred::Deferred;
 pub use fabric::{Arrivals, Fabric};

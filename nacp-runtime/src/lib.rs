@@ -44,8 +44,8 @@ pub use dialler::supplier::Supplier;
 pub use driver::{
     Arrivals, ByteWriter, Call, DetachedCall, Download, Driver, EventStream, Fabric, Handler,
     HandlerKind, Incoming, Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall,
-    OutgoingJob, QueuedRequest, Receiver, Registration, Route, Sender, Source, StreamReader,
-    StreamWriter, Upload, Watch,
+    OutgoingJob, QueuedRequest, Receiver, Registration, Resume, Route, Sender, Source,
+    StreamReader, StreamWriter, Upload, Watch, resume,
 };
 pub use error::checkpoint::CheckpointError;
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};

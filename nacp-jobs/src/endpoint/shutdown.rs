@@ -57,7 +57,7 @@ impl Endpoint {
     pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
         self.touch(now);
         self.route_local(now);
-        self.worker.close();
+        self.worker.begin_termination(&mut self.io);
         self.with_holder(|it, io| it.terminate(io));
         if !self.has_terminated {
             self.worker.save_uptime(&mut self.io);

@@ -181,9 +181,9 @@ impl Endpoint {
         &mut self.streams
     }
 
-    pub(super) fn end_aborted_watches(&mut self) {
+    pub(super) fn end_aborted_reopenable(&mut self) {
         if let Some(streams) = LazyLock::get_mut(&mut self.streams) {
-            streams.end_aborted_watches();
+            streams.end_aborted_reopenable();
             self.has_stream_work = true;
         }
     }

@@ -16,6 +16,15 @@ pub enum Streaming {
     /// Only output, of which the newest item matters (specification, 17.9). It has room only once the last item is acknowledged.
     /// The handler is interrupted when its reader leaves or the app drains, and must then return.
     Watch,
+    /// Only output, which its reader can continue with another request (specification, 17.10). The handler is interrupted as a watch's is.
+    Resumable,
+}
+
+impl Streaming {
+    /// Returns whether the caller opens the job again if it is interrupted, so that nothing has to wait for it.
+    pub const fn is_reopenable(self) -> bool {
+        matches!(self, Self::Watch | Self::Resumable)
+    }
 }
 
 /// The state of a stream after [`Endpoint::write_item`](crate::Endpoint::write_item).

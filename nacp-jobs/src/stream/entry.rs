@@ -63,6 +63,7 @@ pub(super) struct Serving {
     pub(super) awaits_success: bool,
     pub(super) has_noticed_drain: bool,
     pub(super) is_watch: bool,
+    pub(super) is_reopenable: bool,
     pub(super) ends_with_reader: bool,
     pub(super) deadline: Alarm,
 }
@@ -166,8 +167,8 @@ impl Entry {
         ) && self.pair.sent().is_some()
     }
 
-    pub(super) fn is_aborted_watch(&self) -> bool {
-        self.is_watch() && self.check_aborted().is_err()
+    pub(super) fn is_aborted_reopenable(&self) -> bool {
+        matches!(&self.role, Role::Worker(it) if it.is_reopenable) && self.check_aborted().is_err()
     }
 
     /// Lets a run end without waiting for its caller.

@@ -81,7 +81,8 @@ impl Streams {
         let mut serving = Serving {
             parts: opening.is_none().then_some(0),
             is_watch: streaming == Streaming::Watch,
-            ends_with_reader: streaming == Streaming::Watch
+            is_reopenable: streaming.is_reopenable(),
+            ends_with_reader: streaming.is_reopenable()
                 || (is_cancellable && streaming == Streaming::Output),
             ..Serving::default()
         };
@@ -119,11 +120,11 @@ impl Streams {
         }
     }
 
-    /// A drain does not interrupt an aborted watch again, and would wait for the ACKs of its output.
-    pub(crate) fn end_aborted_watches(&mut self) {
+    /// A drain does not interrupt an aborted job again, and would wait for the ACKs of its output.
+    pub(crate) fn end_aborted_reopenable(&mut self) {
         let all = self.entries.all.iter();
         let aborted: BTreeSet<_> = all
-            .filter_map(|(owner, entry)| entry.is_aborted_watch().then_some(*owner))
+            .filter_map(|(owner, entry)| entry.is_aborted_reopenable().then_some(*owner))
             .collect();
         for &owner in &aborted {
             if let Some(entry) = self.entries.change(owner) {

@@ -77,6 +77,6 @@ impl Lifecycle {
 
 pub(super) fn shutting_down() -> Answer {
     Failure::new("the worker is shutting down and starts no more jobs")
-        .unavailable()
+        .draining()
         .rejected()
 }

@@ -105,8 +105,9 @@ impl Slots {
         })
     }
 
-    pub(super) fn is_watch(&self, job: &Job) -> bool {
-        job.handler.and_then(|id| self.streaming(id)) == Some(Streaming::Watch)
+    pub(super) fn is_reopenable(&self, name: &str) -> bool {
+        let streaming = self.registered.get(name).and_then(|id| self.streaming(*id));
+        streaming.is_some_and(Streaming::is_reopenable)
     }
 
     pub(super) fn describe_shared(&self) -> Vec<Shared> {

@@ -351,6 +351,10 @@ impl Calls {
         self.waiting.len()
     }
 
+    pub(super) fn awaits_response(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.len() + self.streams.len() == 0
     }

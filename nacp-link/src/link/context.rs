@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nacp_proto::{AppId, MessageId};
 
+use super::drain::Drain;
 use super::memory::Memory;
 use super::session::Session;
 use super::state::{RelayLimits, State};
@@ -22,6 +23,8 @@ pub(crate) struct Context {
     pub(super) state: State,
     pub(super) session: Session,
     pub(super) memory: Memory,
+    /// Only for a link that may leave a draining app.
+    pub(super) drain: Option<Box<Drain>>,
 }
 
 impl Context {

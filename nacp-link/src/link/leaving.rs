@@ -1,8 +1,9 @@
-//! The unregister in both directions, with the requests that it gives back (specification, 4.5 and 4.9).
+//! The unregister in both directions, with the requests that it gives back, and departures from a draining app (specification, 4.5,
+//! 4.9 and 4.10).
 
 use std::time::{Duration, Instant};
 
-use nacp_proto::{Body, MessageId, Payload};
+use nacp_proto::{Body, MessageId, Payload, Response};
 use nacp_queue::Rank;
 
 use super::Link;
@@ -113,5 +114,43 @@ impl Link {
             return None;
         };
         Some(since)
+    }
+}
+
+/// Leaving a draining app, which closes only the connection (specification, 4.10).
+impl Link {
+    pub(crate) fn leave_on_drain(&mut self) {
+        self.cx.drain.get_or_insert_default().allow();
+    }
+
+    pub(crate) fn set_reopenable(&mut self, request: &MessageId, out: &mut Out) {
+        self.inbound.set_reopenable(request);
+        out.touch(self.cx.key);
+    }
+
+    /// Notes a drain. Any other response may be the last that a departure has waited for.
+    #[inline]
+    pub(super) fn show_drain(&mut self, response: &Response, out: &mut Out) {
+        if let Some(drain) = &mut self.cx.drain {
+            drain.handle_response(out.now(), response);
+            if drain.due().is_some() {
+                out.touch(self.cx.key);
+            }
+        }
+    }
+
+    /// Returns when the link leaves, if it stays as it is.
+    #[inline]
+    pub(super) fn departure(&self) -> Option<Instant> {
+        let due = self.cx.drain.as_ref()?.due()?;
+        let is_idle = !self.calls.awaits_response()
+            && self.inbound.is_reopenable()
+            && self.outbound.responses().next().is_none();
+        is_idle.then_some(due)
+    }
+
+    /// Records a departure. The node closes the connection.
+    pub(crate) fn depart(&mut self, now: Instant) {
+        self.cx.drain.get_or_insert_default().leave(now);
     }
 }

@@ -25,6 +25,9 @@ impl Link {
         self.liveness.start(first_heartbeat);
         self.cx.session.come_online(&self.cx.app, out);
         self.repeat_progress();
+        if let Some(drain) = &mut self.cx.drain {
+            drain.handle_online();
+        }
         self.transition(Trigger::Bind { route }, Cause::Registered, resumed, out);
         out.touch(self.cx.key);
     }

@@ -167,6 +167,7 @@ impl Link {
         let Body::Response(response) = message.body else {
             return false;
         };
+        self.show_drain(&response, out);
         let parent = &response.parent_id;
         if self.cx.session.is_sentinel(parent) {
             self.handle_sentinel_response(response.outcome.is_ok(), out);

@@ -59,6 +59,7 @@ impl Node {
             Due::Sentinel if is_late => link.liveness_mut().postpone(&self.out),
             Due::Sentinel => link.sentinel_checked(false, &mut self.out),
             Due::Call => link.call_timed_out(&mut self.out),
+            Due::Departure => self.depart(key),
             // Whatever is due has the link looked at.
             Due::Room => {}
         }

@@ -1,6 +1,7 @@
-//! The wait for responses to be delivered before a shutdown (specification, 12.4).
+//! Both sides of a drain: the wait for responses to be delivered (specification, 12.4), and a dialler that leaves early (4.10).
 
 use super::*;
+use crate::RunningId;
 
 /// An app that is offline for longer is not waited for. Among many apps one is always gone, and would prolong every deploy.
 const SHORT_OUTAGE: Duration = Duration::from_secs(15);
@@ -59,6 +60,43 @@ impl Node {
     pub fn is_long_offline(&self, now: Instant, app: &AppId) -> bool {
         let since = self.links.of(app).and_then(Link::offline_since);
         since.is_some_and(|since| since + SHORT_OUTAGE <= now)
+    }
+
+    /// Lets the node close its present connection to an app if that drains and the link is idle. The link then goes offline with
+    /// [`Cause::PeerDraining`], and the driver must dial again. Call it after each successful attempt.
+    ///
+    /// It has no effect unless this node has dialled the connection, and neither side is a gateway.
+    pub fn leave_on_drain(&mut self, app: &AppId) {
+        let is_gateway = self.is_gateway();
+        if let Some((_, link)) = self.links.find_mut(app)
+            && let Some(peer) = link.own_peer().and_then(|peer| self.peers.get(peer))
+            && peer.is_dialled()
+            && !(is_gateway || link.session().is_gateway())
+        {
+            link.leave_on_drain();
+        }
+    }
+
+    /// Declares that the caller of an unanswered request sends it again if it is interrupted. It then does not keep this node from
+    /// [leaving](Self::leave_on_drain).
+    pub fn set_reopenable(&mut self, running: &RunningId) {
+        let link = self.links.get_mut(running.link);
+        if let Some(link) = link.filter(|link| link.session().is_current(running)) {
+            link.set_reopenable(&running.request, &mut self.out);
+            self.update_touched();
+        }
+    }
+
+    pub(super) fn depart(&mut self, key: LinkKey) {
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        link.depart(self.out.now());
+        if let Some(peer) = link.own_peer() {
+            // The drain waits for the ACKs of its responses.
+            self.close_peer(peer, Close::Flush);
+        }
+        self.take_offline(key, Cause::PeerDraining);
     }
 
     pub(super) fn check_delivery(&mut self) {

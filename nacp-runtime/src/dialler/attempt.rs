@@ -31,6 +31,8 @@ pub struct Dial {
     pub stages: Stages,
     /// Whether to retry with backoff until the app is online or the error is permanent.
     pub keeps_trying: bool,
+    /// Whether to redial early if the app drains. It has no effect unless the app is kept online afterwards.
+    pub leaves_on_drain: bool,
     pub(crate) forever: Option<Arc<Forever>>,
     channel: Mutex<Option<Box<Channel>>>,
 }
@@ -86,6 +88,7 @@ pub(crate) struct Attempt {
     http_headers_with: Option<Supplier<Target>>,
     pub(crate) forever: Option<Arc<Forever>>,
     pub(crate) reconnect: Reconnect,
+    pub(crate) leaves_on_drain: bool,
     pub(crate) stages: Stages,
     channel: Mutex<Option<Box<Channel>>>,
     has_registered: AtomicBool,
@@ -106,6 +109,7 @@ impl Attempt {
             http_headers_with: dial.http_headers_with.clone(),
             forever: dial.forever.clone(),
             reconnect: dial.reconnect,
+            leaves_on_drain: dial.leaves_on_drain,
             stages: dial.stages.for_attempt(),
             channel: Mutex::new(dial.channel.lock().take()),
             has_registered: AtomicBool::new(false),
@@ -122,6 +126,7 @@ impl Attempt {
             auth_with: self.auth_with.clone(),
             http_headers_with: self.http_headers_with.clone(),
             reconnect: Reconnect::OFF,
+            leaves_on_drain: self.leaves_on_drain,
             ..Dial::default()
         }
     }

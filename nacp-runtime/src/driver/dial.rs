@@ -50,8 +50,9 @@ impl Driver {
     pub async fn connect(
         self: &Arc<Self>,
         mut target: Target,
-        dial: Dial,
+        mut dial: Dial,
     ) -> Result<AppId, ConnectError> {
+        dial.leaves_on_drain &= dial.reconnect.is_enabled;
         if self.options.exposes_auth {
             target = target.expose_http_headers();
         }
@@ -152,6 +153,9 @@ pub(super) fn handle_settled(
         state.dialler.handle_connected(app);
         if let Some(forever) = &attempt.forever {
             state.name_forever(now(), forever, app);
+        }
+        if attempt.leaves_on_drain {
+            state.node().leave_on_drain(app);
         }
         keep_online(driver, state, app, &attempt, wakes);
     }

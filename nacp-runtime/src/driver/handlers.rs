@@ -31,7 +31,8 @@ pub struct Registration {
     pub streaming: Option<Streaming>,
     /// Whether a request is not started if its caller has given up by then. Default `false`.
     pub skips_abandoned: bool,
-    /// Whether the handler is also dropped if its caller gives up later, unless the job has a key. A watch's always is. Default `false`.
+    /// Whether the handler is also dropped if its caller gives up later, unless the job has a key. That of a watch or a resumable
+    /// download always is. Default `false`.
     pub cancels_abandoned: bool,
     /// Runs around the handler, the outermost first.
     pub middleware: Vec<Middleware>,
@@ -60,7 +61,7 @@ impl Registration {
     }
 
     fn is_cancellable(&self) -> bool {
-        self.cancels_abandoned || self.streaming == Some(Streaming::Watch)
+        self.cancels_abandoned || self.streaming.is_some_and(Streaming::is_reopenable)
     }
 
     const fn handler_kind(&self) -> HandlerKind {

@@ -93,4 +93,11 @@ pub(super) const CAUSES: &[Known] = &[
         heals: "It redials immediately, and resumes if its user is the same.",
         advice: "if the link stays offline, check that the new credential is valid",
     },
+    Known {
+        word: "peer-draining",
+        met: Met::Link,
+        meaning: "The app closed its idle connection to a server that is shutting down, to look for that server's successor.",
+        heals: "It redials immediately, and resumes if it reaches the same process.",
+        advice: "if this repeats, route new connections to the successor",
+    },
 ];

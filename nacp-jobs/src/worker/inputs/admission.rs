@@ -96,6 +96,9 @@ impl Worker {
             return Err(failure::forbidden());
         }
         job.is_cancellable = self.slots.asks_for_abort(&job.name, opening.is_some());
+        if self.slots.is_reopenable(&job.name) {
+            io.node.set_reopenable(&request.running);
+        }
         if let Some(opening) = opening {
             job.detail().opening = Some(Box::new(opening));
         }

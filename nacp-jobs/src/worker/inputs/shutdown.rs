@@ -5,20 +5,22 @@ use nacp_link::{Token, Undelivered};
 use crate::failure;
 use crate::io::Io;
 use crate::mailbox::Interrupted;
+use crate::stream::Streaming;
 use crate::worker::Worker;
 use crate::worker::job::Job;
 use crate::worker::lifecycle::shutting_down;
 use crate::worker::state::{Input, State};
 
 impl Worker {
-    /// Starts no more jobs.
-    pub(crate) fn close(&mut self) {
+    /// Starts no more jobs, and ends the resumable downloads. One that returned at the news of the shutdown would look complete.
+    pub(crate) fn begin_termination(&mut self, io: &mut Io) {
         self.lifecycle.close();
+        self.end_reopenable(io, |it| it == Streaming::Resumable);
     }
 
     /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
     pub(crate) fn drain(&mut self, io: &mut Io) {
-        self.close();
+        self.lifecycle.close();
         let can_resume = |job: &Job| self.store.holds(job) || job.attempt().is_some();
         for id in self.jobs.select(&can_resume) {
             self.apply(io, id, Input::Suspend);
@@ -26,22 +28,30 @@ impl Worker {
         self.stop_accepting(io);
     }
 
-    /// Starts no more jobs, refuses those that have neither started nor been stored, and ends the watches.
+    /// Starts no more jobs, refuses those that have neither started nor been stored, and ends those that their callers reopen.
     pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
-        self.close();
-        let reason = Interrupted::Cancelled(Undelivered::Terminated);
-        for id in self.jobs.select(&|job| self.slots.is_watch(job)) {
-            // An aborted watch must not be reopened.
-            let answer = match self.jobs.get(id).is_some_and(Job::is_aborted) {
-                true => failure::aborted(),
-                false => failure::watch_drained(),
-            };
-            self.cut_short(io, id, reason, answer);
-        }
+        self.lifecycle.close();
+        self.end_reopenable(io, Streaming::is_reopenable);
         let is_refused =
             |job: &Job| !self.store.holds(job) && matches!(job.state, State::Queued | State::Held);
         for id in self.jobs.select(&is_refused) {
             self.discard(io, id, shutting_down());
+        }
+    }
+
+    fn end_reopenable(&mut self, io: &mut Io, is_meant: fn(Streaming) -> bool) {
+        let reason = Interrupted::Cancelled(Undelivered::Terminated);
+        let streaming = |job: &Job| self.slots.streaming(job.handler?);
+        for id in self
+            .jobs
+            .select(&|job| streaming(job).is_some_and(is_meant))
+        {
+            // An aborted job must not be reopened.
+            let answer = match self.jobs.get(id).is_some_and(Job::is_aborted) {
+                true => failure::aborted(),
+                false => failure::stream_drained(),
+            };
+            self.cut_short(io, id, reason, answer);
         }
     }
 

@@ -13,6 +13,8 @@ use crate::report::{MessageReport, Reason, Subject};
 use crate::request::opens_streams;
 use crate::{Answer, Event, Requested, Tell, Undelivered, Wish};
 
+const DRAINING: &str = "the app is shutting down and accepts no more calls";
+
 /// A request that one of our handlers is serving.
 #[derive(Debug)]
 pub(crate) struct Running {
@@ -22,6 +24,8 @@ pub(crate) struct Running {
     is_exempt: bool,
     /// Whether the driver has promised never to start it.
     is_unstarted: bool,
+    /// Whether the app sends it again if it is interrupted.
+    is_reopenable: bool,
     /// Its bytes that the app's connection is not charged for.
     retained: u64,
     /// The session's epoch in which it arrived.
@@ -70,7 +74,7 @@ impl Rejection {
             Self::Duplicate => return None,
             Self::Unavailable(error) => {
                 out.totals.count(Reason::ProcessorRejected);
-                let (outcome, payload) = Answer::unavailable(error).into_parts();
+                let (outcome, payload) = Answer::unavailable(error, error == DRAINING).into_parts();
                 Response {
                     outcome,
                     ..Response::ok(id, payload)
@@ -124,6 +128,7 @@ impl Inbound {
             has_streams: opens_streams(kind, target),
             is_exempt: false,
             is_unstarted: false,
+            is_reopenable: false,
             retained,
             epoch: cx.session.epoch(),
             items: 0,
@@ -152,7 +157,7 @@ impl Inbound {
             Some("too much memory is held for this caller: retry later or raise memory_max")
         } else if out.refuses_calls && kind == RequestKind::Ability && !target.starts_with("NApp.")
         {
-            Some("the app is shutting down and accepts no more calls")
+            Some(DRAINING)
         } else if cx.state.is_leaving() && Tell::of(Some(target)).is_none() {
             Some("the app has unregistered and starts no more requests")
         } else {
@@ -179,6 +184,17 @@ impl Inbound {
         if let Some(running) = self.running.get_mut(request) {
             running.is_unstarted = true;
         }
+    }
+
+    pub(crate) fn set_reopenable(&mut self, request: &MessageId) {
+        if let Some(running) = self.running.get_mut(request) {
+            running.is_reopenable = true;
+        }
+    }
+
+    /// Returns whether the app would send each unanswered request again.
+    pub(crate) fn is_reopenable(&self) -> bool {
+        self.running.values().all(|running| running.is_reopenable)
     }
 
     /// Returns the unanswered requests that may have started.

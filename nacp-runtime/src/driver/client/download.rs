@@ -10,7 +10,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::outgoing::Outgoing;
+use super::outgoing::{Outgoing, unsupported};
 use super::outgoing_job::OutgoingJob;
 use super::transfer::{Feed, Source, Transfer, feed};
 use crate::mutex::Mutex;
@@ -55,6 +55,15 @@ impl<T, E> Download<T, E> {
     }
 
     request_options!(job: timeout, header, headers, within, among, fail_fast, max_away);
+
+    /// Returns the request for [`resume`](crate::resume), which could repeat neither an input nor a part that has been read.
+    pub(super) fn into_job(mut self) -> OutgoingJob {
+        if !matches!(self.stage.get_mut(), Stage::New(None)) {
+            let error = "`resume` needs a download that has no input and has not been started";
+            self.job.outgoing.fail(unsupported(error));
+        }
+        self.job
+    }
 }
 
 impl<T, E> From<Outgoing> for Download<T, E> {

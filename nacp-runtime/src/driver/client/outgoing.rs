@@ -152,6 +152,13 @@ impl Outgoing {
         self.route = Arc::new(merged);
     }
 
+    /// Binds it to the user of the request that it continues.
+    pub(super) fn keep_login(&mut self, earlier: &Self) {
+        if Arc::ptr_eq(&self.route.driver, &earlier.route.driver) {
+            self.login = earlier.login;
+        }
+    }
+
     #[inline]
     pub(super) fn has_header_function(&self) -> bool {
         !self.route.header_functions.is_empty()

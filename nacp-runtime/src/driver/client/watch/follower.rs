@@ -1,9 +1,9 @@
-//! The task that reads a watch's stream, and reopens it when the [`Watcher`] says so.
+//! The task that reads a watch's stream, and reopens it when its [`Reopener`] says so.
 
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::sync::Arc;
 
-use nacp_jobs::{JobState, Outcome, StreamFailure, Watcher};
+use nacp_jobs::{JobState, StreamFailure};
 use nacp_link::Undelivered;
 use nacp_proto::Payload;
 use tokio_util::sync::CancellationToken;
@@ -13,58 +13,47 @@ use super::slot::AnySlot;
 use super::warnings::Warnings;
 use crate::clock::{now, sleep_until};
 use crate::driver::client::outgoing_job::OutgoingJob;
-use crate::{Call, RequestError, StreamError};
+use crate::driver::client::reopener::{Attempt, Reopener, stopped};
+use crate::{RequestError, StreamError};
 
-pub(super) fn spawn(mut job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDropHandle<()> {
+pub(super) fn spawn(job: OutgoingJob, slot: Arc<dyn AnySlot>) -> AbortOnDropHandle<()> {
     let driver = Arc::clone(job.outgoing.route.driver());
-    let disowned = match job.outgoing.destination() {
-        Some(app) => driver.lock().pending.watched.add(app),
-        None => {
-            job.max_away = Some(driver.lock().endpoint.failover_delay());
-            Arc::default()
-        }
-    };
-    let mut watcher = Watcher::new(now(), getrandom::u64().unwrap_or_default());
-    if job.outgoing.has_header_function() {
-        watcher.renew_headers();
-    }
+    let stopped = Box::pin(stopped(&job.outgoing));
     let follower = Follower {
+        reopener: Reopener::new(&job.outgoing),
         job,
         warnings: Warnings::default(),
         slot,
-        watcher,
         opened: CancellationToken::new(),
-        last_error: None,
     };
     let scheduler = &driver.scheduler;
-    AbortOnDropHandle::new(scheduler.hand_off(|| scheduler.spawn_boxed(follower.run(disowned))))
+    AbortOnDropHandle::new(scheduler.hand_off(|| scheduler.spawn_boxed(follower.run(stopped))))
 }
 
 struct Follower {
     job: OutgoingJob,
     warnings: Warnings,
     slot: Arc<dyn AnySlot>,
-    watcher: Watcher,
+    reopener: Reopener,
     /// Cancelled by the first value.
     opened: CancellationToken,
-    last_error: Option<RequestError>,
 }
 
 impl Follower {
-    async fn run(mut self, disowned: Arc<CancellationToken>) {
+    async fn run(mut self, stopped: impl Future<Output = RequestError>) {
         let deadline = self
             .job
             .outgoing
             .take_timeout()
             .and_then(|limit| now().checked_add(limit));
-        let (outgoing, opened) = (self.job.outgoing.clone(), self.opened.clone());
+        let opened = self.opened.clone();
         let end = tokio::select! {
             biased;
-            () = outgoing.route.driver().ended.cancelled() => return,
-            () = disowned.cancelled() => RequestError::from(Undelivered::PeerGone).into(),
-            Err(error) = outgoing.unless_abandoned::<()>(pending()) => error.into(),
+            error = stopped => error.into(),
             end = self.follow() => end,
-            Some(()) = opened.run_until_cancelled(sleep_until(deadline)) => self.timed_out().into(),
+            Some(()) = opened.run_until_cancelled(sleep_until(deadline)) => {
+                self.reopener.timed_out(&self.job.outgoing).into()
+            }
         };
         self.slot.end(end);
     }
@@ -73,30 +62,13 @@ impl Follower {
         loop {
             let ended = self.attempt().await;
             if self.slot.keeps_trying() {
-                self.watcher.keep_trying();
+                self.reopener.watcher.keep_trying();
             }
-            let (error, next) = match ended {
-                Ok(StreamFailure::Job(outcome)) => {
-                    let next = self.watcher.handle_finished(now(), &outcome);
-                    (StreamError::of(StreamFailure::Job(outcome)), next)
-                }
-                Ok(failure) => (StreamError::of(failure), None),
-                Err(error @ RequestError::HeaderFunction(_)) => {
-                    (error.into(), Some(self.watcher.postpone(now())))
-                }
-                Err(error) => {
-                    let outcome = error.undelivered().map(Outcome::Unanswered);
-                    (
-                        error.into(),
-                        outcome.and_then(|it| self.watcher.handle_finished(now(), &it)),
-                    )
-                }
-            };
+            let (error, next) = self.reopener.handle_end(ended);
             self.slot.set_connected(false);
             self.log(&error, next.is_some());
-            match (error, next) {
-                (StreamError::Job(error), Some(_)) => self.last_error = Some(error),
-                (error, _) => return error,
+            if next.is_none() {
+                return error;
             }
             sleep_until(next).await;
         }
@@ -104,27 +76,17 @@ impl Follower {
 
     /// Reads one stream to its end. It fails if the request cannot be submitted.
     async fn attempt(&mut self) -> Result<StreamFailure, RequestError> {
-        let mut job = Box::new(self.job.clone());
-        job.avoided = self.watcher.avoided().to_vec();
-        let call = Arc::new(
-            Box::pin(job.submit(OutgoingJob::take_with_streams))
-                .await?
-                .0,
-        );
-        drop(job);
-        call.discard_items();
-        let mut reader = call.streams().1;
-        // It precedes the reader's `stop`, after which the server would report an abort for no job.
-        let _abort = AbortOnDrop(&call);
+        let mut attempt = Attempt::open(self.reopener.request(&self.job)).await?;
+        let Attempt { call, reader } = &mut attempt;
         let mut state = call.status().state;
-        self.watcher.handle_state(now(), state);
+        self.reopener.watcher.handle_state(now(), state);
         let failure = loop {
             tokio::select! {
                 biased;
                 status = call.wait_for(move |it| it.state != state), if state != JobState::Ended => {
                     state = status.state;
-                    self.watcher.handle_state(now(), state);
-                    self.slot.set_connected(self.watcher.is_connected());
+                    self.reopener.watcher.handle_state(now(), state);
+                    self.slot.set_connected(self.reopener.watcher.is_connected());
                 }
                 item = poll_fn(|cx| reader.poll_next(cx)) => match item {
                     Some(Ok(item)) => self.handle_item(&item),
@@ -133,44 +95,19 @@ impl Follower {
                 },
             }
         };
-        if self.job.outgoing.destination().is_none()
-            && let Some((server, _)) = call.status().request
-        {
-            self.watcher.handle_server(server);
-        }
+        self.reopener.handle_server(&self.job, &attempt);
         Ok(failure)
     }
 
     fn handle_item(&mut self, item: &Payload) {
-        self.watcher.handle_value();
+        self.reopener.watcher.handle_value();
         self.opened.cancel();
         self.warnings = Warnings::default();
-        if !self.slot.put(item, self.watcher.is_connected()) {
+        if !self.slot.put(item, self.reopener.watcher.is_connected()) {
             tracing::warn!(
                 watch = self.job.outgoing.name(),
                 "cannot decode the newest value of a watch"
             );
-        }
-    }
-
-    /// A bare timeout would hide why the watch has not opened.
-    fn timed_out(&mut self) -> RequestError {
-        let outgoing = &self.job.outgoing;
-        let outage = outgoing
-            .route
-            .driver()
-            .lock()
-            .endpoint
-            .outage(outgoing.destination());
-        match (outage, self.last_error.take()) {
-            (Some(why), _) => RequestError::Unreachable(why),
-            (_, Some(RequestError::Refused(refusal))) => {
-                RequestError::TimedOutAfterRefusal(refusal)
-            }
-            (_, Some(error @ (RequestError::UnknownApp(_) | RequestError::HeaderFunction(_)))) => {
-                error
-            }
-            _ => RequestError::TimedOut,
         }
     }
 
@@ -201,14 +138,6 @@ impl Follower {
             ) => {}
             (_, false) => tracing::warn!(watch, %error, "a watch has ended"),
         }
-    }
-}
-
-struct AbortOnDrop<'a>(&'a Call);
-
-impl Drop for AbortOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.abort_unawaited();
     }
 }
 
