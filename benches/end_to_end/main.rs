@@ -9,6 +9,7 @@
 
 mod beside;
 mod floors;
+mod resuming;
 mod ways;
 
 use std::future::Future;
@@ -392,6 +393,6 @@ criterion_group!(
 criterion_group! {
     name = slow;
     config = Criterion::default().sample_size(10);
-    targets = large, beside::calls
+    targets = large, beside::calls, resuming::downloads
 }
 criterion_main!(benches, slow);

@@ -91,12 +91,11 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
-        link.depart(self.out.now());
         if let Some(peer) = link.own_peer() {
-            // The drain waits for the ACKs of its responses.
-            self.close_peer(peer, Close::Flush);
+            link.depart(self.out.now());
+            // This also sends the ACKs that the drain waits for.
+            self.end_admission(peer, key, Cause::PeerDraining);
         }
-        self.take_offline(key, Cause::PeerDraining);
     }
 
     pub(super) fn check_delivery(&mut self) {
