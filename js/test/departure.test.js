@@ -191,7 +191,7 @@ test("4.10.3: without a successor the page is offline after one dial, and a requ
   assert.deepEqual([app.state, app.error.reason], ["offline", "unreachable"]);
   for (const time of [400, 500, 1]) await advance(time);
   const errors = await Promise.all(outcomes);
-  assert.deepEqual(errors.map(({ reason, mayHaveRun }) => [reason, mayHaveRun]), [["timeout", false], ["unreachable", false]]);
+  assert.deepEqual(errors.map(({ reason, mayHaveRun }) => [reason, mayHaveRun]), Array(2).fill(["unreachable", false]));
 });
 
 test("4.10.3: departures do not keep a refused request waiting beyond the grace period", async (t) => {
@@ -204,6 +204,29 @@ test("4.10.3: departures do not keep a refused request waiting beyond the grace 
   }
   await refuseAll(server);
   assert.equal(call.state, "unreachable");
+});
+
+test("4.10.3: nor does a late departure without a successor", async (t) => {
+  const { link, server, advance } = await page(t, { grace: 1000 });
+  link.request("slow");
+  const call = post(link, 1);
+  await advance(900);
+  await refuseAll(server);
+  server.wire.answer(requestsTo(server.wire, "slow")[0]);
+  await reviewed();
+  await advance(100);
+  await reviewed();
+  assert.deepEqual([server.wire.closed, call.state], ["peer-draining", "unreachable"]);
+});
+
+test("4.10.3: a refused job that is aborted during the gap ends at once, and never reaches the successor", async (t) => {
+  const { link, server } = await page(t);
+  const job = link.run("post", 1);
+  await refuseAll(server);
+  const [abort, response] = [observe(job.abort()), observe(job.response())];
+  await reviewed();
+  await server.up("2");
+  assert.deepEqual([abort.state, response.state, posted(server)], ["resolved", "aborted", []]);
 });
 
 test("4.10.4: the wait between departures doubles from 250 ms to 4 s, and starts over after 10 s", async (t) => {

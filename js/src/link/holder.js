@@ -47,6 +47,7 @@ const [MIN_RETRY, MAX_RETRY] = [100, 2000];
  * @property {string} state
  * @property {boolean} isHolding
  * @property {boolean} awaitsUser
+ * @property {boolean} hasDeparted
  * @property {string} [finalReason]
  * @property {string} [barredBy]
  * @property {Error} [connectionError]
@@ -83,27 +84,15 @@ export class Holder {
   send(attempt, terms) {
     const sentAt = performance.now();
     const until = sentAt + (terms.timeout ?? (terms.isKeyed ? Infinity : this.#napp.options.grace));
-    const exceeds = this.#exceededLimit(terms);
+    // A departure is this app's own choice, so no request may fail at a cap because of it.
+    const exceeds = this.#link.hasDeparted ? undefined : this.#exceededLimit(terms);
     return new Promise((resolve, reject) => this.#try({ ...terms, attempt, exceeds, order: this.#sent++, sentAt, until, resolve, reject }));
   }
 
   /** Sends what is held in its original order, once the link is online. */
   flush() {
     this.#retried = undefined;
-    for (const request of this.#inOrder) this.#retry(request);
-  }
-
-  /** Moves what is held to the outbox of a link that has just gone offline, where later requests would otherwise get ahead of it. */
-  requeue() {
-    this.#retried = undefined;
-    for (const request of this.#inOrder) {
-      if (performance.now() >= request.until) this.#expire(request);
-      else if (this.#release(request)) this.#try(request);
-    }
-  }
-
-  get #inOrder() {
-    return [...this.#held.keys()].sort((one, other) => one.order - other.order);
+    for (const request of [...this.#held.keys()].sort((one, other) => one.order - other.order)) this.#retry(request);
   }
 
   /** Fails what is held if the peer is no longer waited for, or has named another user. */

@@ -89,6 +89,8 @@ export class Link {
   isLessor = false;
   /** The reason with which new and held requests fail at once, until the link is online again. */
   barredBy;
+  /** Whether the link is offline because it has left a draining app. New requests are then held, so that they follow the refused ones. */
+  hasDeparted = false;
   /** Called with the state whenever that has changed. */
   onstate;
 
@@ -275,7 +277,7 @@ export class Link {
   checkLogin(login) {
     if (this.barredBy) return this.barredBy;
     if (!this.allows(login)) return "user-changed";
-    return login >= (this.#awaitedLogin ?? Infinity) ? "no-route" : undefined;
+    return this.hasDeparted || login >= (this.#awaitedLogin ?? Infinity) ? "no-route" : undefined;
   }
 
   /** Sets or clears `barredBy`. */
@@ -640,6 +642,7 @@ export class Link {
     this.#sender.bind(channel);
     this.#theirs = { ...theirs, own: before.own };
     this.#refusal = this.#awaitedLogin = this.barredBy = undefined;
+    this.hasDeparted = false;
     this.#napp.logins.confirm(this.app);
     this.decl = theirs.decl;
     this.#graceTimer?.cancel();
@@ -683,6 +686,7 @@ export class Link {
     if (this.state === "dropped") return;
     // Whoever hears below that it is over may call again at once.
     this.state = "dropped";
+    this.hasDeparted = false;
     const channel = this.#unbind();
     if (this.via) this.#napp.clock.advance();
     this.#subscriptions.suspend();
@@ -788,8 +792,8 @@ export class Link {
 
   #depart() {
     this.#napp.handleDeparture();
+    this.hasDeparted = true;
     this.hangUp("peer-draining");
-    this.#holder?.requeue();
   }
 
   #notified({ parentId, hitSubName: name, seq, joined }, payload, size) {
