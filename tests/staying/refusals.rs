@@ -83,6 +83,22 @@ async fn secrets_rotate_with_an_overlap() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_revision_leaves_a_delayed_refusal_to_reach_its_client() {
+    let secrets = Secrets::new([(id("agent"), "valid")]);
+    let server = NApp::builder("server").policy(secrets);
+    let server = server.start().await.unwrap();
+    let client = NApp::builder("agent").transport(Nat(server.clone(), |channel| channel));
+    let client = client.start().await.unwrap();
+    let (connected, closed) = tokio::join!(client.connect("server@nat").into_future(), async {
+        // Half of the first delay.
+        sleep(Duration::from_millis(50)).await;
+        server.revise_policy().await
+    });
+    assert_eq!(closed, []);
+    assert!(connected.unwrap_err().is_refusal());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hundred_revoked_clients_do_not_delay_a_valid_one_at_their_address() {
     // A revoked client may fetch a new token for each attempt.
     for step in [0, 1] {

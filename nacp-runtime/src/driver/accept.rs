@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use nacp_link::{Authorize, Origin, Source, Verdict};
+use nacp_link::{Authorize, AuthorizeId, Origin, PeerId, Source, Verdict};
 use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError, Validity};
 use nacp_proto::{Decl, Payload};
 use nacp_transport_tcp::deadline::timeout;
@@ -127,11 +127,11 @@ pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Optio
     }
     let driver = Arc::clone(owner);
     owner.spawn(async move {
-        let id = authorize.id;
+        let (id, peer) = (authorize.id, authorize.peer);
         let applicant = Applicant::new(authorize, identity);
         // The CA may have been replaced since the TLS handshake.
         let Admission { decision, terms } = if validity.holds() {
-            judge(&driver, &applicant).await
+            judge(&driver, &applicant, peer, id).await
         } else {
             Admission::refuse()
         };
@@ -143,7 +143,7 @@ pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Optio
 }
 
 /// Asks the policy, and delays a refusal where a credential could be guessed.
-async fn judge(driver: &Driver, applicant: &Applicant) -> Admission {
+async fn judge(driver: &Driver, applicant: &Applicant, peer: PeerId, id: AuthorizeId) -> Admission {
     let source = source_of(applicant.remote.as_deref(), &applicant.proof);
     let door = driver.refusals.door(source);
     // Apps behind a gateway show no credential that could be guessed, and share its address.
@@ -166,6 +166,10 @@ async fn judge(driver: &Driver, applicant: &Applicant) -> Admission {
         tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
     }
     if is_refused || has_panicked {
+        // A revision would close the connection during the delay, and the client would take its refusal for an outage.
+        if let Some(known) = driver.lock().connections.identity(peer) {
+            known.register.take_if(|register| register.id == id);
+        }
         entry.refuse().await;
     } else if admission.decision != Verdict::Later {
         entry.admit();
