@@ -23,6 +23,7 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo run -p nacp-cli -- serve ws://", "js/test/readme.test.js", "\"serve\""),
     ("cargo run -p nacp-link --example tcp_driver", "nacp-link/Cargo.toml", "test = true"),
     ("cargo test ", ".ci/run", "cargo test --workspace"),
+    ("examples/chat/start", "examples/chat/test/site.js", "join(EXAMPLE, \"start\")"),
     ("fuzz/inputs pack ", ".ci/release", "inputs\" pack"),
     ("fuzz/inputs unpack ", ".ci/release", "inputs unpack"),
     ("nacp-cli demo", ".ci/release", "nacp-cli demo"),

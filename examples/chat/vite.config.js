@@ -1,0 +1,9 @@
+const server = "http://127.0.0.1:8000";
+
+export default {
+  root: "page",
+  build: { outDir: "../dist", emptyOutDir: true },
+  // `nacp` is a link into this repository, and must use the page's copy of React.
+  resolve: { dedupe: ["react"] },
+  server: { proxy: { "/nacp": { target: server, ws: true }, "/login": server, "/logout": server } },
+};
