@@ -17,6 +17,7 @@ mod compat;
 mod conformance;
 mod crossing;
 mod dedup;
+mod departures;
 mod disconnect;
 mod exposure;
 mod fabric;
