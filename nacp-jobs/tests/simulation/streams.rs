@@ -3,11 +3,13 @@
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
 //! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`], [`windows`], [`early_ends`],
 //! [`holds`] and [`violations`] are directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some
-//! of them hostile. [`restarts`], [`users`] and [`watches`] each run a [`fleet`] of other programs on the same network.
+//! of them hostile. [`departures`], [`restarts`], [`users`] and [`watches`] each run a [`fleet`] of other programs on the same
+//! network.
 
 mod aborts;
 mod coverage;
 mod crowd;
+mod departures;
 mod early_ends;
 mod ends;
 mod fleet;

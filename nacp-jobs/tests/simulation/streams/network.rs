@@ -42,6 +42,11 @@ pub(super) struct Tapped {
 }
 
 impl Network {
+    /// Returns for how long a host still allows no connection.
+    pub(super) const fn downtime(&self, host: usize, at: u64) -> u64 {
+        self.down_until[host].saturating_sub(at)
+    }
+
     pub(super) fn is_open(&self, socket: usize) -> bool {
         !self.sockets[socket].is_broken
     }
@@ -188,9 +193,9 @@ impl Host {
         {
             return;
         }
-        let wait = network.down_until[self.index]
-            .max(network.down_until[target])
-            .saturating_sub(env.at);
+        let wait = network
+            .downtime(self.index, env.at)
+            .max(network.downtime(target, env.at));
         if wait == 0 {
             let dial = self.endpoint.node_mut().connect(
                 env.now(),

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use nacp_jobs::StreamOwner::Call;
 use nacp_jobs::{CallId, Effect, JobState, Outcome, Placement, StreamFailure, Submission};
-use nacp_link::{Refused, Request};
+use nacp_link::{Cause, LinkChange, LinkState, Refused, Request};
 use nacp_proto::{Headers, Payload, RequestKind};
 
 use super::follower::Follower;
 use super::plan::{CANCELLABLE, Kind, Leave, Plan, Timer};
 use super::process::Process;
+use super::reader::Reader;
 use super::world::{Attempt, Scene};
 use crate::streams::host::{app_id, index_of};
 
@@ -19,9 +20,11 @@ use crate::streams::host::{app_id, index_of};
 pub(super) struct Handle {
     pub(super) attempt: usize,
     pub(super) follower: Option<Follower>,
+    /// For a resumed download.
+    pub(super) reader: Option<Reader>,
     pub(super) awaits_start: bool,
-    /// `None` between the attempts of a watch.
-    call: Option<CallId>,
+    /// `None` between the attempts of a watch or a download.
+    pub(super) call: Option<CallId>,
 }
 
 fn submission(plan: Plan, attempt: usize) -> Submission {
@@ -48,8 +51,10 @@ fn submission(plan: Plan, attempt: usize) -> Submission {
 impl Process {
     pub(super) fn open(&mut self, scene: &mut Scene, index: usize) {
         let plan = scene.plans[index];
+        let is_followed = matches!(plan.kind, Kind::Watch(_) | Kind::Resumed(_));
         let handle = Handle {
-            follower: matches!(plan.kind, Kind::Watch(_)).then(|| Follower::new(&mut scene.env)),
+            follower: is_followed.then(|| Follower::new(&mut scene.env)),
+            reader: Reader::of(plan.kind),
             awaits_start: plan.awaits_start,
             ..Handle::default()
         };
@@ -65,6 +70,10 @@ impl Process {
         handle.attempt = scene.attempts.len();
         scene.attempts.push(Attempt::new(plan));
         let mut submission = submission(plan, handle.attempt);
+        if let Some((reader, follower)) = handle.reader.as_ref().zip(handle.follower.as_ref()) {
+            reader.begin_attempt(scene, handle.attempt);
+            submission.avoided = follower.watcher.avoided().to_vec();
+        }
         let call = if plan.server.is_some() {
             endpoint.submit(now, &submission)
         } else {
@@ -88,6 +97,7 @@ impl Process {
             return;
         };
         scene.attempts[handle.attempt].left = Some(how);
+        scene.note("dropped download", handle.reader.is_some());
         let (now, endpoint) = (scene.env.now(), &mut self.host.endpoint);
         match (handle.call, how) {
             (None, _) => {}
@@ -126,6 +136,24 @@ impl Process {
         Some(())
     }
 
+    /// Offers every link for a departure, although the node must ignore that if it has a gateway.
+    pub(super) fn follow_link(&mut self, scene: &mut Scene, change: &LinkChange) {
+        let (leaves, server) = (scene.cluster.leaves[self.host.index], index_of(&change.app));
+        if change.state == LinkState::Online && leaves {
+            self.host.endpoint.node_mut().leave_on_drain(&change.app);
+        } else if change.state == LinkState::Dropped {
+            self.paces.remove(&server);
+        } else if change.cause == Cause::PeerDraining {
+            assert!(
+                leaves && !scene.env.setup.has_gateway,
+                "4.10.5 a link departs that must stay: {change:?}"
+            );
+            scene.note("departure", true);
+            scene.note("second departure", self.paces.contains_key(&server));
+            self.paces.entry(server).or_default().depart(scene.env.at);
+        }
+    }
+
     fn wake_reader(&mut self, scene: &mut Scene, index: usize) {
         let handle = self.handles.get_mut(&index).unwrap();
         let attempt = &scene.attempts[handle.attempt];
@@ -151,6 +179,7 @@ impl Process {
         }
         match scene.plans[index].kind {
             Kind::Watch(_) => self.read(scene, index),
+            Kind::Resumed(_) => self.take_items(scene, index),
             Kind::Download(Some(delay)) => {
                 scene.set_timer(delay, self.host.index, Timer::Read(index))
             }
@@ -180,10 +209,13 @@ impl Process {
     }
 
     /// Ends an attempt, which has succeeded if there is no `failure`.
-    fn conclude(&mut self, scene: &mut Scene, index: usize, failure: Option<&Outcome>) {
+    pub(super) fn conclude(&mut self, scene: &mut Scene, index: usize, failure: Option<&Outcome>) {
         let mut handle = self.handles.remove(&index).unwrap();
         if let Some(call) = handle.call.take() {
             self.host.endpoint.release(scene.env.now(), call);
+        }
+        if let Some(reader) = &mut handle.reader {
+            reader.end_attempt(scene, handle.attempt, failure);
         }
         if let Some(follower) = &mut handle.follower
             && let Some(delay) = follower.finish(scene, handle.attempt, failure)

@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 use nacp_jobs::{Failure, JobState, Outcome, Watcher};
 use nacp_link::Undelivered::{NoRoute, PeerGone, SessionLost};
 
-use super::plan::{End, Kind};
+use super::plan::{End, Kind, Plan};
 use super::server::OWN_ERROR;
 use super::world::{Attempt, Scene};
+use crate::streams::host::app_id;
 use crate::streams::world::Env;
 
 const FIRST_DELAY: Duration = Duration::from_millis(100);
@@ -59,6 +60,19 @@ impl Follower {
         attempt: usize,
         failure: Option<&Outcome>,
     ) -> Option<u64> {
+        if let Attempt {
+            plan:
+                Plan {
+                    kind: Kind::Resumed(_),
+                    server: None,
+                    ..
+                },
+            server: Some(server),
+            ..
+        } = scene.attempts[attempt]
+        {
+            self.watcher.handle_server(app_id(server));
+        }
         let next = failure.and_then(|it| self.watcher.handle_finished(scene.env.now(), it));
         let attempt = &scene.attempts[attempt];
         if let Some(end) = planned_end(attempt, failure) {
@@ -98,15 +112,22 @@ fn planned_end(attempt: &Attempt, failure: Option<&Outcome>) -> Option<&'static 
         (Kind::Watch(End::Completes(_)), None) => {
             (attempt.has_ended && attempt.read == attempt.written).then_some("last value")
         }
-        (Kind::Watch(End::Fails(_)), Some(Outcome::Response { payload, .. })) => {
-            (payload.decode::<Failure>().ok()?.error == OWN_ERROR).then_some("own error")
+        // The reader has checked its items.
+        (Kind::Resumed(_), None) => Some("complete download"),
+        (Kind::Resumed(_), Some(failure)) => {
+            is_own_error(failure).then_some("download with its own error")
         }
+        (Kind::Watch(End::Fails(_)), Some(failure)) => is_own_error(failure).then_some("own error"),
         (Kind::Watch(End::Forbidden), Some(Outcome::Response { outcome, .. })) => {
             let why = Some("forbidden".into());
             (*outcome == nacp_proto::Outcome::NotOk { why }).then_some("refused permission")
         }
         _ => None,
     }
+}
+
+pub(super) fn is_own_error(failure: &Outcome) -> bool {
+    matches!(failure, Outcome::Response { payload, .. } if payload.decode().is_ok_and(|it: Failure| it.error == OWN_ERROR))
 }
 
 const fn reopening(failure: &Outcome) -> &'static str {

@@ -16,6 +16,17 @@ pub(super) fn check_calm(scene: &mut Scene, process: &mut Process) {
     }
 }
 
+pub(super) fn check_downloaded(scene: &mut Scene, process: &mut Process) {
+    for handle in process.handles.values() {
+        let attempt = &scene.attempts[handle.attempt];
+        assert!(
+            handle.reader.is_none(),
+            "17.10 a download never ends: {handle:?} {attempt:?}"
+        );
+    }
+    check_calm(scene, process);
+}
+
 fn check_handle(scene: &mut Scene, handle: &Handle) {
     let attempt = &scene.attempts[handle.attempt];
     let newest = attempt.server.map(|server| scene.values[server]);

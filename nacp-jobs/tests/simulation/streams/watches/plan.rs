@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use nacp_jobs::RunId;
 
+use super::downloads::Download;
 use crate::rng::Rng;
 use crate::streams::scenario::GATEWAY;
 
@@ -14,6 +15,7 @@ pub(super) const SECRET: &str = "secret";
 pub(super) const CANCELLABLE: &str = "cancellable";
 pub(super) const ORDINARY: &str = "ordinary";
 pub(super) const STREAM: &str = "stream";
+pub(super) const RESUMABLE: &str = "resumable";
 
 #[derive(Debug)]
 pub(super) struct Cluster {
@@ -21,7 +23,10 @@ pub(super) struct Cluster {
     pub(super) servers: Range<usize>,
     /// Whether each client holds its requests for an offline app.
     pub(super) holds: [bool; GATEWAY],
+    /// Whether each client leaves a draining server.
+    pub(super) leaves: [bool; GATEWAY],
     pub(super) grace: u64,
+    pub(super) drain_limit: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +45,7 @@ pub(super) enum Kind {
     Watch(End),
     /// One stream of a watch, with the delay of each read. With `None` it is never read.
     Download(Option<u64>),
+    Resumed(Download),
     /// Runs until it is interrupted or the simulation ends.
     Job {
         is_cancellable: bool,
@@ -81,6 +87,11 @@ pub(super) enum Action {
     Drain {
         downtime: u64,
     },
+    Terminate {
+        downtime: u64,
+        /// A client that has yet to confirm a job of the server, which delays the unregister.
+        awaited: Option<usize>,
+    },
     Change {
         is_large: bool,
     },
@@ -95,6 +106,10 @@ pub(super) enum Action {
 pub(super) enum Timer {
     Reopen(usize),
     Read(usize),
+    /// The reader of a resumed download wants its next item.
+    Take(usize),
+    /// The next item of a resumable download exists.
+    Produce(RunId),
     Begin(RunId),
     End(RunId),
     /// The job of this attempt should have expired.
@@ -104,11 +119,17 @@ pub(super) enum Timer {
 
 pub(super) type Actions = Vec<(u64, usize, Action)>;
 
+/// Returns whether a drain ends the jobs of this name at once.
+pub(super) fn is_reopenable(name: &str) -> bool {
+    matches!(name, WATCH | RESUMABLE)
+}
+
 impl Kind {
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Watch(End::Forbidden) => SECRET,
             Self::Watch(_) | Self::Download(_) => WATCH,
+            Self::Resumed(_) => RESUMABLE,
             Self::Job {
                 is_cancellable: true,
                 ..
@@ -155,7 +176,9 @@ impl Cluster {
             clients: 0..rng.pick(&[2, 3]),
             servers: GATEWAY + 1..GATEWAY + rng.pick(&[2, 3, 3]),
             holds: std::array::from_fn(|_| rng.one_in(2)),
+            leaves: [false; GATEWAY],
             grace: rng.pick(&[4000, 120_000]),
+            drain_limit: 1000,
         }
     }
 
@@ -184,7 +207,7 @@ impl Cluster {
         (plans, actions)
     }
 
-    fn server(&self, rng: &mut Rng) -> usize {
+    pub(super) fn server(&self, rng: &mut Rng) -> usize {
         self.servers.start + rng.index(self.servers.len())
     }
 
@@ -231,7 +254,7 @@ impl Plan {
     }
 }
 
-fn near(rng: &mut Rng, moments: &[u64]) -> u64 {
+pub(super) fn near(rng: &mut Rng, moments: &[u64]) -> u64 {
     let spread = rng.pick(&[20, 100, 500]);
     rng.pick(moments) + rng.range(0..=2 * spread) - spread
 }

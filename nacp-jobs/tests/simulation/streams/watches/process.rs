@@ -4,33 +4,37 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_jobs::{Endpoint, HoldId, Streaming};
-use nacp_link::{Config, LinkState, Node, Wish};
+use nacp_jobs::{Effect, Endpoint, HoldId, Streaming};
+use nacp_link::{Answer, Config, Event, LinkState, Node, Wish};
 use nacp_proto::{AppId, Decl, Entry};
 
 use super::client::Handle;
-use super::plan::{Action, CANCELLABLE, ORDINARY, SECRET, STREAM, Timer, WATCH};
+use super::plan::{Action, CANCELLABLE, ORDINARY, RESUMABLE, SECRET, STREAM, Timer, WATCH};
 use super::server::Server;
 use super::shutdown::Shutdown;
 use super::world::{ACK_TIMEOUT, HEARTBEAT, Scene};
+use crate::streams::departures::Pace;
 use crate::streams::fleet::{Agenda, Program, dial_targets};
 use crate::streams::host::{Host, Input, app_id};
 use crate::streams::scenario::GATEWAY;
 use crate::streams::world::Env;
 
 /// The name, the slots and the streams of each handler.
-const HANDLERS: [(&str, u8, Option<Streaming>); 5] = [
+const HANDLERS: [(&str, u8, Option<Streaming>); 6] = [
     (WATCH, 64, Some(Streaming::Watch)),
     (SECRET, 64, Some(Streaming::Watch)),
     (STREAM, 2, Some(Streaming::Output)),
     (CANCELLABLE, 2, None),
     (ORDINARY, 64, None),
+    (RESUMABLE, 4, Some(Streaming::Resumable)),
 ];
 
 pub(super) struct Process {
     pub(super) host: Host,
     /// By the index of their plans.
     pub(super) handles: BTreeMap<usize, Handle>,
+    /// By server.
+    pub(super) paces: BTreeMap<usize, Pace>,
     pub(super) server: Server,
     pub(super) shutdown: Option<Shutdown>,
 }
@@ -73,7 +77,7 @@ fn endpoint(scene: &mut Scene, index: usize) -> Endpoint {
         if let Some(streaming) = streaming {
             endpoint.set_streaming(handler, streaming);
         }
-        if matches!(name, WATCH | CANCELLABLE) {
+        if matches!(name, WATCH | RESUMABLE | CANCELLABLE) {
             endpoint.set_cancellable(handler);
         }
     }
@@ -107,6 +111,7 @@ impl Program for Process {
         let mut process = Self {
             host: Host::of(index, endpoint),
             handles: BTreeMap::new(),
+            paces: BTreeMap::new(),
             server: Server::default(),
             shutdown: None,
         };
@@ -130,12 +135,15 @@ impl Program for Process {
             }
             Action::Crash { downtime } => self.crash(scene, downtime),
             Action::Drain { downtime } => self.drain(scene, downtime),
+            Action::Terminate { downtime, awaited } => self.stop(scene, downtime, awaited),
             Action::Change { is_large } => self.change(scene, is_large),
             Action::Open(index) => self.open(scene, index),
             Action::Leave(index, how) => self.leave(scene, index, how),
             Action::Finish => self.finish_jobs(scene),
             Action::Timer(Timer::Reopen(index)) => self.submit(scene, index),
             Action::Timer(Timer::Read(index)) => self.read(scene, index),
+            Action::Timer(Timer::Take(index)) => self.continue_reading(scene, index),
+            Action::Timer(Timer::Produce(run)) => self.produce(scene, run),
             Action::Timer(Timer::Begin(run)) => self.begin(scene, run),
             Action::Timer(Timer::End(run)) => self.end_watch(scene, run),
             Action::Timer(Timer::Expired(attempt)) => self.check_expired(scene, attempt),
@@ -159,6 +167,15 @@ impl Program for Process {
     fn drive(&mut self, scene: &mut Scene) -> Option<u64> {
         while let Some(effect) = self.host.next_effect(&mut scene.env) {
             if self.host.index < GATEWAY {
+                match &effect {
+                    Effect::Node(Event::Link(change)) => self.follow_link(scene, change),
+                    Effect::Node(Event::Request(it)) => {
+                        let (node, answer) =
+                            (self.host.endpoint.node_mut(), Answer::failed("no handler"));
+                        node.respond(scene.env.now(), &it.running, answer, None);
+                    }
+                    _ => {}
+                }
                 self.observe(scene, &effect);
             } else {
                 self.serve(scene, effect);

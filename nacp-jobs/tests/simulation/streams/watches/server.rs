@@ -10,9 +10,10 @@ use nacp_link::{Answer, Cause, Event, LinkChange, LinkState, Undelivered};
 use nacp_proto::Payload;
 
 use super::acks::Acks;
-use super::plan::{End, Kind, Leave, Timer, WATCH};
+use super::plan::{End, Kind, Leave, Timer, is_reopenable};
 use super::process::Process;
 use super::world::Scene;
+use super::writer::Writer;
 use crate::streams::host::index_of;
 
 pub(super) const OWN_ERROR: &str = "the method has failed";
@@ -33,6 +34,8 @@ pub(super) struct Server {
 pub(super) struct Handler {
     pub(super) attempt: usize,
     pub(super) was_offline: bool,
+    /// For a resumable download that has begun.
+    pub(super) writer: Option<Writer>,
     expiry: Option<Instant>,
     /// Whether a watch has sent the newest value.
     awaits_change: bool,
@@ -52,7 +55,7 @@ impl Server {
     }
 }
 
-fn item(value: u64, size: usize) -> Payload {
+pub(super) fn item(value: u64, size: usize) -> Payload {
     Payload::byte_string(value.to_be_bytes().repeat(size / 8))
 }
 
@@ -60,6 +63,7 @@ impl Process {
     pub(super) fn serve(&mut self, scene: &mut Scene, effect: Effect) {
         match effect {
             Effect::Start(start) => self.start(scene, &start),
+            Effect::Writable(Run(run)) if self.has_writer(run) => self.write_items(scene, run),
             Effect::Writable(Run(run)) => self.send_value(scene, run),
             Effect::Interrupt { run, reason } => {
                 self.check_interrupt(scene, run, reason);
@@ -124,6 +128,7 @@ impl Process {
                 self.send_value(scene, run);
             }
             Kind::Watch(_) | Kind::Download(_) => self.send_value(scene, run),
+            Kind::Resumed(download) => self.begin_writing(scene, run, download),
             Kind::Stream {
                 is_quiet: false, ..
             } => {
@@ -209,15 +214,15 @@ impl Process {
         }
     }
 
-    fn runs(&self) -> Vec<RunId> {
+    pub(super) fn runs(&self) -> Vec<RunId> {
         self.server.handlers.keys().copied().collect()
     }
 
-    fn succeed(&mut self, scene: &Scene, run: RunId) {
+    pub(super) fn succeed(&mut self, scene: &Scene, run: RunId) {
         self.finish(scene, run, Answer::ok(Payload::null()));
     }
 
-    fn finish(&mut self, scene: &Scene, run: RunId, answer: Answer) {
+    pub(super) fn finish(&mut self, scene: &Scene, run: RunId, answer: Answer) {
         if self.server.handlers.remove(&run).is_some() {
             let (now, endpoint) = (scene.env.now(), &mut self.host.endpoint);
             endpoint.drop_reader(now, Run(run));
@@ -232,7 +237,7 @@ impl Process {
         };
         let attempt = &scene.attempts[handler.attempt];
         let (plan, left) = (attempt.plan, attempt.left);
-        let is_drained = self.shutdown.is_some() && plan.kind.name() == WATCH;
+        let is_drained = self.shutdown.is_some() && is_reopenable(plan.kind.name());
         match reason {
             Interrupted::Aborted if handler.expiry.is_some_and(|at| at <= scene.env.now()) => {
                 scene.note(

@@ -1,13 +1,13 @@
-//! Crashes, and drains as in the runtime's `drain_all`.
+//! Crashes, terminations, and drains as in the runtime's `drain_all`.
 
-use nacp_link::Token;
+use nacp_jobs::{JobInfo, Submission};
+use nacp_link::{Request, Token};
+use nacp_proto::{Headers, Payload, RequestKind};
 
-use super::plan::{Timer, WATCH};
+use super::plan::{ORDINARY, RESUMABLE, Timer, is_reopenable};
 use super::process::Process;
 use super::world::Scene;
-use crate::streams::host::index_of;
-
-const DRAIN_LIMIT: u64 = 1000;
+use crate::streams::host::{app_id, index_of};
 
 /// Settles when the responses from before the drain are delivered. A drain does wait for those.
 const EARLIER: Token = Token(1);
@@ -65,22 +65,53 @@ impl Process {
         endpoint.node_mut().wait_delivered(now, EARLIER);
         endpoint.drain(now);
         endpoint.wait_idle(now, IDLE);
-        let has_other_jobs = jobs.iter().any(|job| job.name != WATCH);
+        let has_other_jobs = jobs.iter().any(|job| !is_reopenable(&job.name));
         let is_offline = jobs.iter().any(|job| !self.is_online(index_of(&job.from)));
         scene.note(
             "drain with an offline watcher",
             is_offline && !has_other_jobs,
         );
-        scene.set_timer(DRAIN_LIMIT, self.host.index, Timer::DrainLimit);
+        let is_offline_reader =
+            |job: &JobInfo| job.name == RESUMABLE && !self.is_online(index_of(&job.from));
+        scene.note(
+            "drain with an offline reader",
+            jobs.iter().any(is_offline_reader) && !has_other_jobs,
+        );
+        scene.set_timer(
+            scene.cluster.drain_limit,
+            self.host.index,
+            Timer::DrainLimit,
+        );
         self.shutdown = Some(Shutdown {
             downtime,
             has_other_jobs,
             has_earlier_responses: true,
             ..Shutdown::default()
         });
+        self.announce_shutdown(scene);
     }
 
-    pub(super) fn advance_drain(&mut self, scene: &Scene, settled: Token) {
+    /// Terminates without a drain, or cuts one short.
+    pub(super) fn stop(&mut self, scene: &mut Scene, downtime: u64, awaited: Option<usize>) {
+        if let Some(client) = awaited.filter(|it| self.is_online(*it) && !self.is_terminating()) {
+            let submission = Submission::new(Request {
+                to: app_id(client),
+                kind: RequestKind::Event,
+                target: ORDINARY.into(),
+                payload: Payload::null(),
+                limit: None,
+                key: Some("released".into()),
+                headers: Headers::default(),
+            });
+            let (now, endpoint) = (scene.env.now(), &mut self.host.endpoint);
+            let call = endpoint.submit(now, &submission).unwrap();
+            endpoint.release(now, call);
+        }
+        self.shutdown.get_or_insert_default().downtime = downtime;
+        self.terminate(scene);
+    }
+
+    pub(super) fn advance_drain(&mut self, scene: &mut Scene, settled: Token) {
         let shutdown = self.shutdown.as_mut().unwrap();
         match settled {
             EARLIER => shutdown.has_earlier_responses = false,
@@ -95,9 +126,10 @@ impl Process {
         }
     }
 
-    pub(super) fn terminate(&mut self, scene: &Scene) {
+    pub(super) fn terminate(&mut self, scene: &mut Scene) {
         if !std::mem::replace(&mut self.shutdown.as_mut().unwrap().is_terminating, true) {
             self.host.endpoint.terminate(scene.env.now(), None);
+            self.announce_shutdown(scene);
         }
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use nacp_proto::MessageId;
 
-use super::oracle;
 use super::plan::{Action, Cluster, Leave, Plan, Timer};
 use super::process::Process;
+use super::{downloads, oracle};
 use crate::rng::Rng;
 use crate::streams::fleet::{Agenda, Fleet};
 use crate::streams::scenario::{GATEWAY, NAMES, Setup};
@@ -50,6 +50,10 @@ pub(super) struct Attempt {
     pub(super) has_begun: bool,
     /// Whether the handler has ended a watch as planned.
     pub(super) has_ended: bool,
+    /// The number of the last item that earlier attempts of its download have delivered.
+    pub(super) after: u64,
+    /// Whether its server began to terminate while its handler ran.
+    pub(super) was_terminated: bool,
     pub(super) written: Option<u64>,
     pub(super) read: Option<u64>,
     pub(super) left: Option<Leave>,
@@ -65,6 +69,8 @@ impl Attempt {
             request: None,
             has_begun: false,
             has_ended: false,
+            after: 0,
+            was_terminated: false,
             written: None,
             read: None,
             left: None,
@@ -99,10 +105,21 @@ impl Scene {
 
 impl World {
     pub(super) fn new(seed: u64, is_traced: bool) -> Self {
+        Self::of(seed, is_traced, false)
+    }
+
+    pub(super) fn with_downloads(seed: u64, is_traced: bool) -> Self {
+        Self::of(seed, is_traced, true)
+    }
+
+    fn of(seed: u64, is_traced: bool, has_downloads: bool) -> Self {
         let mut rng = Rng::new(seed);
-        let (mut setup, cluster) = (Setup::new(&mut rng), Cluster::new(&mut rng));
+        let (mut setup, mut cluster) = (Setup::new(&mut rng), Cluster::new(&mut rng));
         setup.bandwidth = u64::MAX;
-        let (plans, actions) = cluster.plan(&mut rng);
+        let (mut plans, mut actions) = cluster.plan(&mut rng);
+        if has_downloads {
+            downloads::add(&mut Rng::new(!seed), &mut cluster, &mut plans, &mut actions);
+        }
         let (mut env, mut agenda) = (Env::new(setup, rng, is_traced), Agenda::new());
         env.network.lateness = env.rng.pick(&[300, 1000, 3000]);
         env.network.tap = Some(Vec::new());
@@ -139,6 +156,9 @@ impl World {
         self.check_after(RECOVERY, oracle::check_calm);
         self.tell_servers(Action::Change { is_large: false });
         self.check_after(DELIVERY, oracle::check_calm);
+        if let Some(time) = downloads::longest(&self.scene.plans) {
+            self.check_after(time, oracle::check_downloaded);
+        }
         let Scene {
             env, agenda, plans, ..
         } = &mut self.scene;
