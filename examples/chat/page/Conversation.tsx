@@ -46,7 +46,7 @@ function Composer() {
     <form className="composer" onSubmit={submit}>
       {asking.error && <p role="alert">Not sent: {asking.error}</p>}
       <input
-        aria-label="Question" placeholder="Explain tides in 300 words" maxLength={1000} autoFocus
+        aria-label="Question" placeholder="Tides, in 300 words" maxLength={1000} autoFocus
         value={question} onChange={(event) => setQuestion(event.target.value)} readOnly={asking.isPending}
       />
       <button className="primary" disabled={asking.isPending || !question.trim()}>{asking.isPending ? "Sending…" : "Ask"}</button>

@@ -125,9 +125,9 @@ impl Chat for Service {
             return Ok(());
         };
         tracing::info!(?id, generation, "producing");
-        // A page that awaits a response cannot leave a draining server. `respond` waits for the page's ACK, and the producer must not.
-        let (_, produced) = tokio::join!(ctx.respond(&()), self.produce(id, generation, question));
-        produced
+        // A page that awaits a response cannot leave a draining server. The drain still waits for this method.
+        _ = ctx.respond(&()).await;
+        self.produce(id, generation, question).await
     }
 
     async fn answer(

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use axum::{Router, extract::State, http::StatusCode, routing::get};
 use nacp::NApp;
-use tokio::{net::TcpListener, signal, sync::oneshot, time};
+use tokio::{net::TcpListener, runtime::Handle, signal, sync::oneshot, time};
 use tower_http::services::ServeDir;
 
 use crate::chat::{Chat as _, Service};
@@ -41,7 +41,7 @@ async fn main() -> anyhow::Result<()> {
     tokio::spawn(login::close_ended_sessions(app.clone()));
     let router = Router::new()
         .route("/nacp", nacp::axum::route(&app)?)
-        .route("/handlers", get(count_handlers).with_state(app.clone()))
+        .route("/metrics", get(metrics).with_state(app.clone()))
         .merge(login::routes(database))
         .fallback_service(ServeDir::new("dist"));
 
@@ -54,16 +54,19 @@ async fn main() -> anyhow::Result<()> {
     shutdown_signal().await?;
     // A page that leaves the draining server must not reach it again.
     drop(stop_listening);
-    tracing::info!("draining");
-    _ = tokio::join!(app.drain(DRAIN), time::timeout(DRAIN, serving));
-    Ok(())
+    tracing::info!("finishing the answers; press Ctrl-C to exit at once");
+    tokio::select! {
+        _ = async { tokio::join!(app.drain(DRAIN), time::timeout(DRAIN, serving)) } => Ok(()),
+        result = signal::ctrl_c() => Ok(result?),
+    }
 }
 
-/// For monitoring: the number of running jobs, downloads and watches.
-async fn count_handlers(State(app): State<NApp>) -> Result<String, StatusCode> {
+/// Counts the open jobs, downloads and watches, and tokio's tasks. A producer that has responded is only among the tasks.
+async fn metrics(State(app): State<NApp>) -> Result<String, StatusCode> {
     let jobs = app.jobs(app.app_id()).await;
-    let jobs = jobs.or(Err(StatusCode::SERVICE_UNAVAILABLE))?;
-    Ok(jobs.len().to_string())
+    let jobs = jobs.or(Err(StatusCode::SERVICE_UNAVAILABLE))?.len();
+    let tasks = Handle::current().metrics().num_alive_tasks();
+    Ok(format!("jobs {jobs}\ntasks {tasks}\n"))
 }
 
 async fn shutdown_signal() -> std::io::Result<()> {

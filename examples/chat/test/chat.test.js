@@ -92,6 +92,25 @@ describe("while both servers run", { concurrency: true }, () => {
     }
   });
 
+  test("a producer that has been replaced writes no more, and a retained key prevents no restart", async (t) => {
+    const user = await member(t, "restarter");
+    const tab = await user.open(site.servers[0]);
+    const id = await tab.ask("1000 words");
+    for (const discards of [1, 2]) {
+      await tab.reaches(id, 5);
+      // As if another producer had taken over, and then died.
+      await site.query(`UPDATE answers SET generation = generation + 1, lease = ${discards} WHERE id = '${id}'`);
+      assert.equal(await site.producerOf(id, 1 + 2 * discards), site.servers[0]);
+      await until("the page has discarded its text", () => tab.discards === discards);
+    }
+    const ofOldProducers = () => site.query(`SELECT count(*) FROM tokens WHERE answer = '${id}' AND generation < 5`);
+    const written = await ofOldProducers();
+    await tab.reaches(id, (await tab.tokens(id)) + 10);
+    assert.deepEqual(await ofOldProducers(), written);
+    await tab.stop(id);
+    await user.expectStored();
+  });
+
   test("a logout closes the session's connections at both servers, and the next user sees nothing of it", async (t) => {
     await member(t, "first");
     const user = await visitor(t, "first");
@@ -118,7 +137,8 @@ describe("while both servers run", { concurrency: true }, () => {
   test("input is bounded, and a running answer is private", async (t) => {
     const [client, stranger] = [clientOf(t, await member(t, "greedy")), clientOf(t, await member(t, "stranger"))];
     const ask = (id, question) => client.run("Chat.ask", { id, question }, { key: id }).response();
-    for (const [id, question] of [["empty", ""], ["long", "x".repeat(1001)], ["x".repeat(65), "?"]]) await failsWith(ask(id, question), "Invalid");
+    const invalid = [["empty", ""], ["long", "x".repeat(1001)], ["x".repeat(65), "?"]];
+    for (const [id, question] of invalid) await failsWith(ask(id, question), "Invalid");
     const ids = ["a", "b", "c", "d"];
     for (const id of ids) await ask(id, "1000 words");
     await failsWith(ask("e", "1000 words"), "Busy");
@@ -140,7 +160,7 @@ describe("while servers come and go", () => {
     const long = await reading.ask("1000 words");
     assert.equal(await site.producerOf(long), old);
     // Three watches and a download.
-    await until("the handlers are counted", async () => (await old.handlers()) >= 4);
+    await until("the handlers are counted", async () => (await old.metrics()).jobs >= 4);
 
     const [started, dials] = [performance.now(), asking.dials];
     await old.signal("SIGTERM");
@@ -232,7 +252,7 @@ describe("while servers come and go", () => {
     const discards = tabs.reduce((sum, tab) => sum + tab.discards, 0);
     t.diagnostic(JSON.stringify({ answers: answers.length, ...struck, restarts, discards }));
     assert.equal(answers.length, questions);
-    for (const { question, text } of answers) assert(text.split(" ").length > parseInt(question) && text.endsWith(". "), "an answer is cut short");
+    for (const { question, text } of answers) assert(text.split(" ").length > parseInt(question) && text.endsWith(". "), text);
     for (const [kind, count] of Object.entries({ ...struck, restarts, discards })) assert(count > 0, `no ${kind} during an answer`);
 
     for (const user of readers) {

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { isDeepStrictEqual, promisify } from "node:util";
 
 import { reservedAddress } from "../../../js/test/port.js";
 
@@ -50,8 +50,10 @@ class Server {
     return this.child.exitCode !== null || this.child.signalCode !== null;
   }
 
-  async handlers() {
-    return Number(await (await fetch(`http://${this.address}/handlers`)).text());
+  async metrics() {
+    const response = await fetch(`http://${this.address}/metrics`, { headers: { Connection: "close" } });
+    const [jobs, tasks] = (await response.text()).match(/\d+/g).map(Number);
+    return { jobs, tasks };
   }
 
   /** Returns once the port is free, which can be long before the exit. */
@@ -74,9 +76,11 @@ export class Site {
     // The README's command also builds what the other servers use.
     await this.startServer(0, await reservedAddress(), join(EXAMPLE, "start"));
     await this.startServer(1, await reservedAddress());
+    this.idle = await this.servers[1].metrics();
 
     const addresses = [this.address, ...this.servers.map((server) => server.address)];
-    const example = (await readFile(join(EXAMPLE, "nginx.conf"), "utf8")).replace(/127\.0\.0\.1:800(\d)/g, (_, index) => addresses[index]);
+    const template = await readFile(join(EXAMPLE, "nginx.conf"), "utf8");
+    const example = template.replace(/127\.0\.0\.1:800(\d)/g, (_, index) => addresses[index]);
     const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((module) => `${module}_temp_path ${module};`).join(" ");
     const config = `daemon off; master_process off; pid pid; error_log stderr crit; events {} http { access_log off; ${paths}\n${example} }`;
     await writeFile(join(this.folder, "nginx.conf"), config);
@@ -119,11 +123,11 @@ export class Site {
     return (await this.answers(`answers.id = '${id}'`))[0];
   }
 
-  /** Waits until no server has a handler left, and each one that has drained has exited. */
+  /** Waits until no server has a handler or a task left, and each one that has drained has exited. */
   async expectIdle() {
     for (const server of this.everyServer) {
       if (server.signalled) await until("the old server has exited", () => server.hasExited);
-      else await until("the server has no handlers", async () => (await server.handlers()) === 0, 20_000);
+      else await until("the server has no handlers", async () => isDeepStrictEqual(await server.metrics(), this.idle), 20_000);
       if (server.signalled !== "SIGKILL") assert.equal(server.child.exitCode, server.signalled ? 0 : null, server.log);
       assert.doesNotMatch(server.log, /ERROR|panicked/);
     }

@@ -20,7 +20,8 @@ export class User {
   }
 
   async logIn() {
-    const response = await this.context.request.post(`http://${this.site.address}/login`, { data: { name: this.name, password: PASSWORD } });
+    const data = { name: this.name, password: PASSWORD };
+    const response = await this.context.request.post(`http://${this.site.address}/login`, { data });
     assert.equal(response.status(), 200);
     this.cookie = response.headers()["set-cookie"].split(";")[0];
   }
@@ -38,7 +39,8 @@ export class User {
     const { site, name } = this;
     await until("the answers have ended", async () => (await site.answers(`name = '${name}' AND is_open`)).length === 0);
     const answers = await site.answers(`name = '${name}'`);
-    const expected = answers.slice(-50).map(({ id, question, text, is_stopped }) => ({ id, question, text, note: is_stopped ? "Stopped" : "" }));
+    const expected = answers.slice(-50)
+      .map((it) => ({ id: it.id, question: it.question, text: it.text, note: it.is_stopped ? "Stopped" : "" }));
     for (const tab of this.tabs.filter((tab) => !tab.page.isClosed())) {
       await tab.page.locator("header", { hasText: name }).waitFor();
       let shown;
@@ -49,7 +51,8 @@ export class User {
     }
 
     const runs = await site.query(`
-      SELECT answer, group_concat(text, '') AS text FROM (SELECT * FROM tokens ORDER BY answer, generation, position) GROUP BY answer, generation`);
+      SELECT answer, group_concat(text, '') AS text
+      FROM (SELECT * FROM tokens ORDER BY answer, generation, position) GROUP BY answer, generation`);
     for (const tab of this.tabs) {
       assert.deepEqual(tab.errors, []);
       assert.deepEqual([...tab.names].filter((it) => it && it !== name), []);
