@@ -80,7 +80,7 @@ const DOWNLOAD_SITUATIONS: &[&str] = &[
 ];
 
 /// Later seeds that have found a bug, or reach a rare case.
-const RARE_SEEDS: [u64; 1] = [24624];
+const RARE_SEEDS: [u64; 2] = [3890, 24624];
 
 #[test]
 fn every_seed_brings_its_watches_up_to_date() {

@@ -187,7 +187,7 @@ impl Program for Process {
         }
         self.host.rest(&scene.env);
         self.check_connected(scene);
-        self.server.check_cancellations();
+        self.server.check_cancellations(self.host.endpoint.node());
         self.shutdown.as_ref()?.poll_exit(scene)
     }
 }

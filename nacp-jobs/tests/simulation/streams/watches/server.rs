@@ -6,15 +6,16 @@ use std::time::{Duration, Instant};
 
 use nacp_jobs::StreamOwner::Run;
 use nacp_jobs::{Effect, Failure, Interrupted, RunId, Start};
-use nacp_link::{Answer, Cause, Event, LinkChange, LinkState, Undelivered};
-use nacp_proto::Payload;
+use nacp_link::{Answer, Cause, Event, LinkChange, LinkState, Node, Undelivered};
+use nacp_proto::{Native, Payload};
 
 use super::acks::Acks;
 use super::plan::{End, Kind, Leave, Timer, is_reopenable};
 use super::process::Process;
 use super::world::Scene;
 use super::writer::Writer;
-use crate::streams::host::index_of;
+use crate::streams::host::{app_id, index_of};
+use crate::streams::scenario::GATEWAY;
 
 pub(super) const OWN_ERROR: &str = "the method has failed";
 const DEADLINE_SLACK: Duration = Duration::from_millis(100);
@@ -28,6 +29,8 @@ pub(super) struct Server {
     /// The clients whose jobs were cancelled, and those whose sessions ended, in the present batch of effects.
     cancelled: BTreeSet<usize>,
     lost: BTreeSet<usize>,
+    /// What was known of each client after the last batch.
+    clients: BTreeMap<usize, Native>,
 }
 
 #[derive(Default)]
@@ -45,7 +48,16 @@ pub(super) struct Handler {
 }
 
 impl Server {
-    pub(super) fn check_cancellations(&mut self) {
+    pub(super) fn check_cancellations(&mut self, node: &Node) {
+        // A link stays online if the response to an introduction shows a new session, so no event reports that.
+        for client in 0..GATEWAY {
+            if let Some(&new) = node.native_of(&app_id(client))
+                && let Some(old) = self.clients.insert(client, new)
+                && (old.instance, old.link) != (new.instance, new.link)
+            {
+                self.lost.insert(client);
+            }
+        }
         assert!(
             self.cancelled.is_subset(&self.lost),
             "8.5.1 a job is cancelled while its link lives"
