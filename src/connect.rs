@@ -129,8 +129,8 @@ impl Connect {
     /// either direction, this app closes the connection and dials again. If it reaches the same process, the link continues, and the
     /// next such try waits from 250 ms to 4 s. Requests that are made in between wait for the connection, within their timeouts.
     ///
-    /// The old server cannot call this app once it has moved. The option has no effect if reconnecting is off, if either side is a
-    /// gateway, or if the peer's release is older than 0.2.6.
+    /// The old server sees an ordinary outage, in which its overflow policy applies, and cannot call this app once it has moved.
+    /// The option has no effect if reconnecting is off, if either side is a gateway, or if the peer's release is older than 0.2.6.
     pub const fn leave_on_drain(mut self) -> Self {
         self.dial.leaves_on_drain = true;
         self

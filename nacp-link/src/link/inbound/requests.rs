@@ -13,8 +13,6 @@ use crate::report::{MessageReport, Reason, Subject};
 use crate::request::opens_streams;
 use crate::{Answer, Event, Requested, Tell, Undelivered, Wish};
 
-const DRAINING: &str = "the app is shutting down and accepts no more calls";
-
 /// A request that one of our handlers is serving.
 #[derive(Debug)]
 pub(crate) struct Running {
@@ -63,6 +61,7 @@ pub(crate) enum Rejection {
     /// It is running already, although its id has left the deduplication window.
     Duplicate,
     Unavailable(&'static str),
+    Draining,
     Forbidden,
 }
 
@@ -70,22 +69,23 @@ impl Rejection {
     /// Counts the rejection, and returns its response if it has one.
     pub(crate) fn respond(self, to: &Requested, out: &mut Out) -> Option<Response> {
         let (id, kind) = (to.id.clone(), Some(to.kind));
-        let response = match self {
+        let (error, is_draining) = match self {
             Self::Duplicate => return None,
-            Self::Unavailable(error) => {
-                out.totals.count(Reason::ProcessorRejected);
-                let (outcome, payload) = Answer::unavailable(error, error == DRAINING).into_parts();
-                Response {
-                    outcome,
-                    ..Response::ok(id, payload)
-                }
-            }
+            Self::Unavailable(error) => (error, false),
+            Self::Draining => ("the app is shutting down and accepts no more calls", true),
             Self::Forbidden => {
                 out.totals.count(Reason::Forbidden);
-                Response::not_ok(id, Reason::Forbidden.as_str())
+                let response = Response::not_ok(id, Reason::Forbidden.as_str());
+                return Some(Response { kind, ..response });
             }
         };
-        Some(Response { kind, ..response })
+        out.totals.count(Reason::ProcessorRejected);
+        let (outcome, payload) = Answer::unavailable(error, is_draining).into_parts();
+        Some(Response {
+            kind,
+            outcome,
+            ..Response::ok(id, payload)
+        })
     }
 }
 
@@ -103,9 +103,7 @@ impl Inbound {
             requested.kind,
             requested.target.as_deref().unwrap_or_default(),
         );
-        if let Some(error) = self.unavailability(cx, kind, target, unread, out) {
-            return Err(Rejection::Unavailable(error));
-        }
+        self.check_available(cx, kind, target, unread, out)?;
         let Entry::Vacant(entry) = self.running.entry(requested.id.clone()) else {
             return Err(Rejection::Duplicate);
         };
@@ -138,31 +136,31 @@ impl Inbound {
         Ok(())
     }
 
-    /// Returns why a request cannot be served now.
     #[inline]
-    fn unavailability(
+    fn check_available(
         &self,
         cx: &Context,
         kind: RequestKind,
         target: &str,
         unread: usize,
         out: &Out,
-    ) -> Option<&'static str> {
+    ) -> Result<(), Rejection> {
         // The app may be deferring the ACKs of responses that it has read.
         let deferred = if cx.is_compact(out) { MAX_OVERTAKEN } else { 0 };
         let running = self.running.len().saturating_sub(self.exempt);
-        if running + unread.saturating_sub(deferred.into()) >= cx.config.max_requests {
-            Some("too many open requests from this caller: retry later or raise max_requests")
+        let error = if running + unread.saturating_sub(deferred.into()) >= cx.config.max_requests {
+            "too many open requests from this caller: retry later or raise max_requests"
         } else if cx.memory.exceeds_share() {
-            Some("too much memory is held for this caller: retry later or raise memory_max")
+            "too much memory is held for this caller: retry later or raise memory_max"
         } else if out.refuses_calls && kind == RequestKind::Ability && !target.starts_with("NApp.")
         {
-            Some(DRAINING)
+            return Err(Rejection::Draining);
         } else if cx.state.is_leaving() && Tell::of(Some(target)).is_none() {
-            Some("the app has unregistered and starts no more requests")
+            "the app has unregistered and starts no more requests"
         } else {
-            None
-        }
+            return Ok(());
+        };
+        Err(Rejection::Unavailable(error))
     }
 
     #[inline]
