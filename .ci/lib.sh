@@ -134,7 +134,7 @@ need_prebuilt() {
 # If `budget` is set, in seconds, each step finds the end of its share of what is left in `deadline`.
 # Bash ignores `set -e` inside a condition, so this must not be called in one.
 run_steps() {
-    local step started deadline steps result failed_steps=()
+    local step started deadline steps result failed_steps=() TIMEFORMAT
     read -ra steps <<<"$1"
     shift
     for step; do
@@ -150,7 +150,8 @@ run_steps() {
         deadline=$((started + (${budget:-0} - started) / $#))
         shift
         set +e
-        (
+        TIMEFORMAT="step $step: %0U s of CPU time, and %0S s in the kernel"
+        time (
             set -e
             "step_$step"
         )

@@ -184,7 +184,8 @@ macro_rules! common {
                 self.invocation.abandoned().await;
             }
 
-            /// Responds early and waits for the ACK. The handler's return value is then ignored.
+            /// Responds early, and waits for the ACK or, for a keyed job, until the result is recorded. The handler continues, and its
+            /// return value is ignored.
             ///
             /// # Errors
             ///

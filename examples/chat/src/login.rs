@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router, routing::post};
 use nacp::NApp;
-use nacp::auth::{Admission, Applicant};
+use nacp::auth::{Admission, Applicant, Decision};
 use rusqlite::OptionalExtension as _;
 use serde::Deserialize;
 use tokio::{sync::Semaphore, task, time};
@@ -37,7 +37,9 @@ pub async fn admit(database: Database, applicant: Applicant) -> Admission {
     });
     match user.await.inspect_err(|error| tracing::error!(%error)) {
         Ok(Some(user)) => Admission::admit().principal(user.to_string()),
-        Ok(None) | Err(_) => Admission::refuse(),
+        Ok(None) => Admission::refuse(),
+        // The page dials again, and does not take this for a logout.
+        Err(_) => Decision::Later.into(),
     }
 }
 
