@@ -49,7 +49,7 @@ test("a server that has answered twice in place of the first takes over, and get
   watched.push(watch(link.request("untransmitted")));
   const next = await dialEach(["new", "new", "new"]);
   assert.deepEqual([app.state, [...app.links.keys()], states(watched)], ["online", ["new"], ["peer-gone", "pending", "pending", "pending", "pending"]]);
-  assert.deepEqual(requests(next), [["new", "subscribe"], ["new", "untransmitted"], ["new", "NApp.resubmit"]]);
+  assert.deepEqual(requests(next), [["new", "subscribe"], ["new", "untransmitted"], ["new", "NApp.stream"], ["new", "NApp.resubmit"]]);
 });
 
 test("the requests of one user do not reach the new server as another", async (t) => {
