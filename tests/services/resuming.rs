@@ -3,6 +3,8 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use bytes::Bytes;
+use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use nacp::auth::{Admission, Applicant};
 use nacp::middleware::Incoming;
@@ -170,6 +172,33 @@ async fn a_reader_that_stops_reading_stops_the_method() {
     let sent = SENT.load(Ordering::SeqCst);
     sleep(secs(60)).await;
     assert_eq!(SENT.load(Ordering::SeqCst), sent);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_retained_item_leaves_room_for_others_of_the_largest_size() {
+    const SIZE: usize = 1_000_000;
+    async fn large(_: JobContext, (): (), mut output: Sender<Bytes>) -> Out {
+        for _ in 0..5 {
+            output.send(vec![7; SIZE].into()).await?;
+        }
+        Ok(())
+    }
+    let site = Site::new();
+    let _server = site
+        .server("server")
+        .job("large", large)
+        .start()
+        .await
+        .unwrap();
+    let app = site.app("client").config(|it| it.memory_max(8 << 20));
+    let app = app.start().await.unwrap();
+    let client = Client::new(&app, app.connect("server@server").await.unwrap());
+    let sizes = (0..12).map(|_| {
+        let items = resume(|_| client.download::<Bytes, HandlerError>("large", &()));
+        items.map_ok(|it| it.len()).try_collect::<Vec<_>>()
+    });
+    let sizes = tokio::time::timeout(secs(60), try_join_all(sizes)).await;
+    assert_eq!(sizes, Ok(Ok(vec![vec![SIZE; 5]; 12])));
 }
 
 #[tokio::test(start_paused = true)]
