@@ -234,7 +234,7 @@ impl Caller {
                 io.abandon_call(call.worker(), &request);
                 call.progress_gap = ProgressGap::Unreported;
             }
-            call.signals.orphan(io);
+            call.signals.orphan(io, to == State::Finished);
         }
         let worker = call.worker().clone();
         if to == State::Unassigned {

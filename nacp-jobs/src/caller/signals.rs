@@ -37,6 +37,8 @@ impl Delivered {
 struct Pending {
     signal: Signal,
     token: Option<Token>,
+    /// Whether it has been reported as delivered, to an earlier request that did not start.
+    is_confirmed: bool,
 }
 
 #[derive(Debug)]
@@ -69,7 +71,12 @@ impl Signals {
         self.is_abort_delivered &= signal != Signal::Abort;
         self.is_held &= signal != Signal::Abort;
         self.is_used = true;
-        self.waiting.insert(io.next_id(), Pending { signal, token });
+        let pending = Pending {
+            signal,
+            token,
+            is_confirmed: false,
+        };
+        self.waiting.insert(io.next_id(), pending);
     }
 
     pub(super) fn has_waiting(&self) -> bool {
@@ -143,6 +150,7 @@ impl Signals {
                 Pending {
                     signal,
                     token: None,
+                    is_confirmed: true,
                 },
             );
         }
@@ -156,11 +164,13 @@ impl Signals {
         }
     }
 
-    /// Takes back what has not been transmitted for a request that has ended.
-    pub(super) fn orphan(&mut self, io: &mut Io) {
+    /// Takes back what has not been transmitted for a request that has ended. If that is the call's last, the link keeps the
+    /// signals that the application already counts on, because the job may run on after a timeout.
+    pub(super) fn orphan(&mut self, io: &mut Io, is_last: bool) {
         self.is_held = false;
         for (sequence, mut flight) in std::mem::take(&mut self.in_flight) {
-            if io.node.withdraw(io.now, &flight.to, &flight.message.0) {
+            let stays = is_last && flight.pending.is_confirmed;
+            if !stays && io.node.withdraw(io.now, &flight.to, &flight.message.0) {
                 io.take(flight.message.1);
                 self.waiting.insert(sequence, flight.pending);
             } else {

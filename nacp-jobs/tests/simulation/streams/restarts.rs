@@ -18,9 +18,9 @@ use oracle::Counts;
 use world::World;
 
 /// Later seeds that have found a bug, or reach a rare exemption.
-const RARE_SEEDS: [u64; 17] = [
-    683, 687, 2180, 5478, 7044, 10355, 11655, 17014, 18086, 24749, 25651, 27701, 27855, 35745,
-    55544, 58018, 66943,
+const RARE_SEEDS: [u64; 18] = [
+    683, 687, 2180, 3434, 5478, 7044, 10355, 11655, 17014, 18086, 24749, 25651, 27701, 27855,
+    35745, 55544, 58018, 66943,
 ];
 
 #[test]
