@@ -190,23 +190,36 @@ test("4.8.4: the messages of the apps behind a gateway defer the timeout of the 
   assert.equal(await run(60, (second) => second <= 45 && talk(wire)), 55);
 });
 
-test("9.2.1: the repeat of an answered introduction causes no replay for 5 s", async (t) => {
-  const world = await relayed(t);
+/** Returns a function that sends an introduction, and returns the number of its responses and how often the request has been sent by then. */
+function introducer(world, session) {
   let latest;
-  /** Returns the number of its responses, and how often the request has been sent by then. */
-  const introduce = async (repeats) => {
-    latest = request(world.wire, "NApp.introduce", { ...NATIVE, ...(repeats && { repeats }) });
+  return async (repeats) => {
+    latest = request(world.wire, "NApp.introduce", { ...session, ...(repeats && { repeats: repeats === "latest" ? latest : repeats }) });
     await world.advance(0);
     return [ofType(world.wire, "response").filter(({ meta }) => meta.parentId === latest).length, requestsTo(world.wire, "store").length];
   };
-  assert.deepEqual([await introduce(), await introduce(latest)], [[1, 0], [1, 0]]);
+}
+
+for (const [repeats, wait, expected] of [["latest", 4999, [0, 1]], ["latest", 5000, [1, 2]], ["lost", 0, [1, 2]], [undefined, 0, [1, 2]]]) {
+  test(`9.2.1: only the repeat of a new session's answered introduction causes no replay, for 5 s (${repeats}, ${wait} ms)`, async (t) => {
+    const world = await relayed(t);
+    const session = { ...NATIVE, instance: "restarted", link: "new" };
+    const introduce = introducer(world, session);
+    await introduce();
+    world.wire.answer(introductions(world.wire).at(-1), session);
+    await world.advance(0);
+    store(world);
+    assert.deepEqual(await introduce("latest"), [0, 1]);
+    await world.advance(wait);
+    assert.deepEqual(await introduce(repeats), expected);
+  });
+}
+
+test("9.2.1: each repeated introduction of a known session causes a replay", async (t) => {
+  const world = await relayed(t);
+  const introduce = introducer(world, NATIVE);
   store(world);
-  assert.deepEqual([await introduce(latest), await introduce(latest)], [[0, 1], [0, 1]]);
-  assert.deepEqual([await introduce("lost"), await introduce()], [[1, 2], [1, 3]]);
-  await world.advance(4999);
-  assert.deepEqual(await introduce(latest), [0, 3]);
-  await world.advance(1);
-  assert.deepEqual(await introduce(latest), [1, 4]);
+  assert.deepEqual([await introduce(), await introduce("latest"), await introduce("latest")], [[1, 2], [1, 3], [1, 4]]);
 });
 
 test("9.2.3: after a message was dropped while `admit` decided, only a response takes the link online", async (t) => {

@@ -377,14 +377,17 @@ export class Router {
     const hasCrossed = introduction.isCrossedBy(uplink);
     // An app introduces itself before it has asked its policy again, so only its response names the user after a reauthentication.
     const awaitsTag = this.#napp.logins.isUnconfirmed(from) || (link.awaitsUser && peer.user !== undefined);
-    const resumes = link.knows(peer) && !introduction.isInDoubt && !introduction.hasGap && !awaitsTag;
+    const isKnown = link.knows(peer);
+    const resumes = isKnown && !introduction.isInDoubt && !introduction.hasGap && !awaitsTag;
     if (!resumes) this.#doubt(uplink, link, peer.link);
     introduction.admittedBy.add(uplink);
     if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
     const respond = () => {
-      if (this.#respond(uplink, from, { parentId: id, isOk: true }, describe())) introduction.respondedTo(id);
+      const isSent = this.#respond(uplink, from, { parentId: id, isOk: true }, describe());
+      // A known app introduces itself after a fault, which may also cost this response. Its retries must then get another.
+      if (isSent && !isKnown) introduction.respondedTo(id);
     };
     if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);

@@ -1,6 +1,7 @@
 //! An app that talks is slow, not dead (specification, 4.8.4 to 4.8.6).
 
 use nacp_link::{Config, OverflowPolicy};
+use nacp_proto::{AppId, Body, Response};
 use nacp_test_support::link::{
     ACCEPTOR, Bottleneck, DIALLER, Hand, Serve, World, id, ms, quiet, secs,
 };
@@ -164,12 +165,15 @@ fn an_introduction_that_waits_behind_a_burst_does_not_cut_the_gateway_off() {
     }
 }
 
-#[test]
-fn a_repeated_introduction_causes_a_replay_only_once_the_response_is_five_seconds_old() {
+/// Returns for an introduction, and for its repeats after 1 s, just under 5 s and 5 s, whether a waiting signal is sent.
+fn sends_after_introductions(is_new_session: bool) -> Vec<bool> {
     let mut world = World::with([quiet("a")]);
-    let (gateway, app) = (world.chosen(0, "g", true), world.native(0, "b"));
+    let (gateway, mut app) = (world.chosen(0, "g", true), world.native(0, "b"));
     app.hang_up(&mut world);
     world.signal(0, "b", "waiting");
+    if is_new_session {
+        app.restart();
+    }
     let mut session: serde_json::Value = app.info().native.unwrap().to_payload().decode().unwrap();
     let mut sent = Vec::new();
     for (number, millis) in [0, 1_000, 4_999, 5_000].into_iter().enumerate() {
@@ -180,12 +184,28 @@ fn a_repeated_introduction_causes_a_replay_only_once_the_response_is_five_second
             json!({ "type": "request", "id": own, "from": "b", "meta": meta, "payload": session });
         gateway.say_json(&mut world, message);
         world.run();
-        sent.push(
-            gateway
-                .heard_since(&world, mark)
-                .contains(&"signal waiting"),
-        );
+        if is_new_session && number == 0 {
+            let ours = gateway.last_id(&world, "introduce");
+            let response = Body::Response(Response::ok(ours, app.info().to_introduction()));
+            let id = world.fresh_id();
+            let [from, to] = ["b", "a"].map(|it| AppId::new(it).unwrap());
+            gateway.say_as(&mut world, id, &from, &to, response);
+            world.run();
+        }
+        let heard = gateway.heard_since(&world, mark);
+        sent.push(heard.contains(&"signal waiting"));
         session["repeats"] = own.into();
     }
-    assert_eq!(sent, [true, false, false, true]);
+    sent
+}
+
+#[test]
+fn a_new_sessions_repeated_introduction_causes_a_replay_only_once_the_response_is_five_seconds_old()
+{
+    assert_eq!(sends_after_introductions(true), [true, false, false, true]);
+}
+
+#[test]
+fn each_repeated_introduction_of_a_known_session_causes_a_replay() {
+    assert_eq!(sends_after_introductions(false), [true; 4]);
 }

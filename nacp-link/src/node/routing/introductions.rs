@@ -226,7 +226,8 @@ impl Node {
                 CurrentMessages::describe(&payload, requests, self.out.unix_ms(), max_bytes);
             let response = Response::ok(introduced.id.clone(), extended.unwrap_or(payload));
             self.answer_introduction(&introduced, response);
-            if let Some(link) = self.links.get_mut(key) {
+            // A known app introduces itself after a fault, which may also cost this response. Its retries must then get another.
+            if !is_known && let Some(link) = self.links.get_mut(key) {
                 link.session_mut()
                     .introduction_mut()
                     .responded_to(&introduced.id, self.out.now());
