@@ -215,6 +215,16 @@ for (const [repeats, wait, expected] of [["latest", 4999, [0, 1]], ["latest", 50
   });
 }
 
+test("9.2.1: a new session's repeated introduction gets a response if no record awaits its ACK", async (t) => {
+  const world = await relayed(t);
+  const session = { ...NATIVE, instance: "restarted", link: "new" };
+  const introduce = introducer(world, session);
+  await introduce();
+  world.wire.answer(introductions(world.wire).at(-1), session);
+  await world.advance(0);
+  assert.deepEqual(await introduce("latest"), [1, 0]);
+});
+
 test("9.2.1: each repeated introduction of a known session causes a replay", async (t) => {
   const world = await relayed(t);
   const introduce = introducer(world, NATIVE);
