@@ -200,14 +200,20 @@ function introducer(world, session) {
   };
 }
 
+/** Brings the link online with a restarted peer, and returns its `introducer`. */
+async function introduceNewSession(world) {
+  const session = { ...NATIVE, instance: "restarted", link: "new" };
+  const introduce = introducer(world, session);
+  await introduce();
+  world.wire.answer(introductions(world.wire).at(-1), session);
+  await world.advance(0);
+  return introduce;
+}
+
 for (const [repeats, wait, expected] of [["latest", 4999, [0, 1]], ["latest", 5000, [1, 2]], ["lost", 0, [1, 2]], [undefined, 0, [1, 2]]]) {
   test(`9.2.1: only the repeat of a new session's answered introduction causes no replay, for 5 s (${repeats}, ${wait} ms)`, async (t) => {
     const world = await relayed(t);
-    const session = { ...NATIVE, instance: "restarted", link: "new" };
-    const introduce = introducer(world, session);
-    await introduce();
-    world.wire.answer(introductions(world.wire).at(-1), session);
-    await world.advance(0);
+    const introduce = await introduceNewSession(world);
     store(world);
     assert.deepEqual(await introduce("latest"), [0, 1]);
     await world.advance(wait);
@@ -217,11 +223,7 @@ for (const [repeats, wait, expected] of [["latest", 4999, [0, 1]], ["latest", 50
 
 test("9.2.1: a new session's repeated introduction gets a response if no record awaits its ACK", async (t) => {
   const world = await relayed(t);
-  const session = { ...NATIVE, instance: "restarted", link: "new" };
-  const introduce = introducer(world, session);
-  await introduce();
-  world.wire.answer(introductions(world.wire).at(-1), session);
-  await world.advance(0);
+  const introduce = await introduceNewSession(world);
   assert.deepEqual(await introduce("latest"), [1, 0]);
 });
 
