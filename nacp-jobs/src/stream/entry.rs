@@ -3,7 +3,7 @@
 use nacp_link::{Answer, Node, Undelivered};
 use nacp_proto::AppId;
 
-use super::api::StreamFailure;
+use super::api::{StreamFailure, Streaming};
 use super::ledger::{Charges, Ledger};
 use super::pair::{Pair, Verdict};
 use super::segment::End;
@@ -47,8 +47,9 @@ pub(super) struct Calling {
     pub(super) awaits_start: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Serving {
+    pub(super) streaming: Streaming,
     /// `Some` for a caller without streams, with the number of parts that it has not consumed.
     pub(super) parts: Option<u32>,
     /// Whether more output may be written.
@@ -62,13 +63,32 @@ pub(super) struct Serving {
     /// Whether the driver waits to learn if the handler's success stands.
     pub(super) awaits_success: bool,
     pub(super) has_noticed_drain: bool,
-    pub(super) is_watch: bool,
-    pub(super) is_reopenable: bool,
     pub(super) ends_with_reader: bool,
     pub(super) deadline: Alarm,
 }
 
 impl Serving {
+    pub(super) fn new(streaming: Streaming, has_streams: bool, is_cancellable: bool) -> Self {
+        Self {
+            streaming,
+            parts: (!has_streams).then_some(0),
+            has_writer: false,
+            is_paused: false,
+            interrupted: None,
+            defect: None,
+            answer: None,
+            awaits_success: false,
+            has_noticed_drain: false,
+            ends_with_reader: streaming.is_reopenable()
+                || (is_cancellable && streaming == Streaming::Output),
+            deadline: Alarm::default(),
+        }
+    }
+
+    const fn is_watch(&self) -> bool {
+        matches!(self.streaming, Streaming::Watch)
+    }
+
     /// Returns whether a sender that has outlived its handler can still change the outcome.
     pub(super) fn is_sending(&self, pair: &Pair) -> bool {
         self.has_writer && !self.may_respond(pair)
@@ -107,7 +127,7 @@ impl Entry {
     }
 
     pub(super) const fn is_watch(&self) -> bool {
-        matches!(self.role, Role::Worker(Serving { is_watch: true, .. }))
+        matches!(&self.role, Role::Worker(it) if it.is_watch())
     }
 
     pub(super) const fn is_paused(&self) -> bool {
@@ -147,7 +167,7 @@ impl Entry {
                 parts: Some(unconsumed),
                 ..
             }) => unconsumed == 0,
-            Role::Worker(Serving { is_watch: true, .. }) => {
+            Role::Worker(_) if self.is_watch() => {
                 self.pair.has_room() && self.pair.sender().is_flushed()
             }
             Role::Worker(_) | Role::Caller(_) => self.pair.has_room(),
@@ -168,7 +188,8 @@ impl Entry {
     }
 
     pub(super) fn is_aborted_reopenable(&self) -> bool {
-        matches!(&self.role, Role::Worker(it) if it.is_reopenable) && self.check_aborted().is_err()
+        matches!(&self.role, Role::Worker(it) if it.streaming.is_reopenable())
+            && self.check_aborted().is_err()
     }
 
     /// Lets a run end without waiting for its caller.
@@ -266,7 +287,7 @@ impl Entry {
                 .answer
                 .as_ref()
                 .is_some_and(|it| it.result().is_some())
-            && !(serving.has_writer || serving.is_watch)
+            && !(serving.has_writer || serving.is_watch())
             && (serving.defect, serving.parts) == (None, None)
         {
             self.pair.finish(End::Complete);

@@ -78,14 +78,7 @@ impl Streams {
         if opening.is_none() || is_duplicate {
             pair.disconnect();
         }
-        let mut serving = Serving {
-            parts: opening.is_none().then_some(0),
-            is_watch: streaming == Streaming::Watch,
-            is_reopenable: streaming.is_reopenable(),
-            ends_with_reader: streaming.is_reopenable()
-                || (is_cancellable && streaming == Streaming::Output),
-            ..Serving::default()
-        };
+        let mut serving = Serving::new(streaming, opening.is_some(), is_cancellable);
         // A job may have waited for its slot beyond the deadline, and a timer that fires late would pass for a suspended process.
         let deadline = start
             .deadline
