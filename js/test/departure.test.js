@@ -181,8 +181,6 @@ test("4.10.3: requests of the gap follow the refused ones, exceed no cap, and su
 
 test("4.10.3: without a successor the page is offline after one dial, and a request that expires has not run", async (t) => {
   const { app, link, server, advance } = await page(t, { grace: 1000 });
-  // The backoff starts over only after a connection that has lasted.
-  await advance(5000);
   const outcomes = [{ timeout: 500 }, {}].map((options) => link.request("post", 1, options).catch((error) => error));
   await refuseAll(server);
   await advance(99);
@@ -192,6 +190,21 @@ test("4.10.3: without a successor the page is offline after one dial, and a requ
   for (const time of [400, 500, 1]) await advance(time);
   const errors = await Promise.all(outcomes);
   assert.deepEqual(errors.map(({ reason, mayHaveRun }) => [reason, mayHaveRun]), Array(2).fill(["unreachable", false]));
+});
+
+test("4.10.3: each departure redials within the first reconnect delay, however short its connection was", async (t) => {
+  const { app, link, server, advance } = await page(t);
+  const dials = t.mock.method(app, "open").mock;
+  for (const wait of [250, 500, 1000]) {
+    post(link, 1);
+    await refuseAll(server, { ...DRAINING, hasStarted: true });
+    assert.equal(server.wire.closed, "peer-draining");
+    dials.resetCalls();
+    await advance(100);
+    assert.equal(dials.callCount(), 1);
+    await advance(wait - 100);
+    await server.up("1");
+  }
 });
 
 test("4.10.3: departures do not keep a refused request waiting beyond the grace period", async (t) => {

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use nacp::connection::{Channel, Listener, Transport, TransportError};
-use nacp::{Builder, Connect, NApp, Reconnect, Stages, Target};
+use nacp::{Builder, Cause, Connect, LinkState, NApp, Reconnect, Stages, Target};
 use nacp_test_support::network::Interface;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::feed::{DAY, Feed, FeedClient, Site, secs, soon};
 use crate::resuming::{Numbers, NumbersClient, count};
@@ -196,6 +196,28 @@ async fn without_a_successor_it_redials_with_backoff_and_every_call_runs_once() 
     let _new = deploy.successor().await;
     sleep(secs(10)).await;
     assert!(level.is_connected());
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_departure_redials_within_the_first_reconnect_delay() {
+    // Without a reset, a connection would have to last 4 s to keep this delay from doubling.
+    let reconnect = Reconnect::after(secs(2));
+    for is_forever in [true, false] {
+        let deploy = Deploy::with(|it| match it.leave_on_drain().reconnect(reconnect) {
+            it if is_forever => it.forever().unwrap(),
+            it => drop(tokio::spawn(it.into_future())),
+        })
+        .await;
+        let mut level = deploy.feed.level();
+        assert_eq!(level.recv().await, Ok(1));
+        let mut changes = deploy.app.watch_links();
+        deploy.drain().await;
+        let mut next = async |limit| timeout(limit, changes.next()).await.unwrap().unwrap();
+        for _ in 0..20 {
+            while next(secs(20)).await.cause != Cause::PeerDraining {}
+            assert_eq!(next(ms(2001)).await.state, LinkState::Online);
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -282,7 +282,8 @@ export class Dialler {
       if (link.isDirect) {
         const since = performance.now();
         while (link.isDirect) await new Promise((resolve) => this.#napp.waiting.add(resolve));
-        if (performance.now() - since > wish.wait) wish.wait = FIRST_WAIT;
+        // Departures have a backoff of their own, which is spent online.
+        if (link.hasDeparted || performance.now() - since > wish.wait) wish.wait = FIRST_WAIT;
         // The address that this app has left by choice still has its session.
         if (!wish.isUrgent) rotate(place().addresses);
       }

@@ -125,7 +125,7 @@ impl Link {
 
     pub(crate) fn set_reopenable(&mut self, request: &MessageId, out: &mut Out) {
         self.inbound.set_reopenable(request);
-        out.touch(self.cx.key);
+        self.review_departure(out);
     }
 
     /// Notes a drain. Any other response may be the last that a departure has waited for.
@@ -133,9 +133,14 @@ impl Link {
     pub(super) fn show_drain(&mut self, response: &Response, out: &mut Out) {
         if let Some(drain) = &mut self.cx.drain {
             drain.handle_response(out.now(), response);
-            if drain.due().is_some() {
-                out.touch(self.cx.key);
-            }
+            self.review_departure(out);
+        }
+    }
+
+    /// Has the node check whether a link that is due to leave has become idle.
+    fn review_departure(&self, out: &mut Out) {
+        if self.cx.drain.as_ref().is_some_and(|it| it.due().is_some()) {
+            out.touch(self.cx.key);
         }
     }
 
@@ -152,5 +157,9 @@ impl Link {
     /// Records a departure. The node closes the connection.
     pub(crate) fn depart(&mut self, now: Instant) {
         self.cx.drain.get_or_insert_default().leave(now);
+    }
+
+    pub(crate) fn has_departed(&self) -> bool {
+        self.cx.drain.as_ref().is_some_and(|it| it.has_left())
     }
 }

@@ -77,6 +77,12 @@ impl Node {
         }
     }
 
+    /// Returns whether the link is offline because it has [left](Self::leave_on_drain) a drain. The driver then resets its reconnect
+    /// backoff, because departures have their own, which is spent online.
+    pub fn has_departed(&self, app: &AppId) -> bool {
+        self.links.of(app).is_some_and(Link::has_departed)
+    }
+
     /// Declares that the caller of an unanswered request sends it again if it is interrupted. It then does not keep this node from
     /// [leaving](Self::leave_on_drain).
     pub fn set_reopenable(&mut self, running: &RunningId) {
@@ -94,7 +100,7 @@ impl Node {
         if let Some(peer) = link.own_peer() {
             link.depart(self.out.now());
             // This also sends the ACKs that the drain waits for.
-            self.end_admission(peer, key, Cause::PeerDraining);
+            self.close_keeping_session(peer, key, Cause::PeerDraining);
         }
     }
 

@@ -58,7 +58,7 @@ impl Node {
             return self.drop_link(link, Cause::Unregistered);
         }
         if let Stage::Bound(link) = *peer.stage() {
-            return self.end_admission(id, link, Cause::Expired);
+            return self.close_keeping_session(id, link, Cause::Expired);
         }
         if peer.applicant().is_some() {
             // Its admission has expired during a takeover probe.

@@ -65,6 +65,20 @@ fn an_idle_link_sends_its_acks_and_departs_at_once() {
 }
 
 #[test]
+fn only_a_departure_counts_as_one_and_only_until_the_link_is_online() {
+    let (mut world, _) = start();
+    let has_departed = |world: &mut World| world.node(CLIENT).has_departed(&app("server"));
+    meet_drain(&mut world);
+    assert!(has_departed(&mut world));
+    let wire = dial(&mut world);
+    assert!(!has_departed(&mut world));
+    world.cut(wire);
+    world.run();
+    assert_eq!(world.state(CLIENT, "server"), Some(LinkState::Offline));
+    assert!(!has_departed(&mut world));
+}
+
+#[test]
 fn the_wait_doubles_from_250_ms_to_4_s() {
     let (mut world, _) = start();
     (0..8).for_each(|_| depart_and_return(&mut world));

@@ -25,9 +25,9 @@ impl Backoff {
         }
     }
 
-    /// A link has lasted so long.
-    pub(crate) fn lasted(&mut self, time: Duration) {
-        if self.policy.is_stable(time, self.next) {
+    /// Notes the end of a connection that has lasted so long. A departure from a drain is no failure, however early it comes.
+    pub(crate) fn handle_end(&mut self, time: Duration, has_departed: bool) {
+        if has_departed || self.policy.is_stable(time, self.next) {
             self.reset();
         }
     }

@@ -253,7 +253,9 @@ impl Redial {
             while driver.lock().node().here(&self.app).is_some() {
                 link_changed.notified().await;
             }
-            self.backoff.lasted(now().saturating_duration_since(since));
+            let has_departed = driver.lock().node().has_departed(&self.app);
+            let lasted = now().saturating_duration_since(since);
+            self.backoff.handle_end(lasted, has_departed);
             // A login stays at the address that has the session.
             if self.reauthentications == driver.reauthentications() {
                 Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;

@@ -21,7 +21,7 @@ impl Node {
                 .own_peer(key)
                 .and_then(|peer| self.peers.get(peer));
             if let Some(peer) = peer.filter(|peer| peer.is_dialled()) {
-                self.end_admission(peer.id(), key, Cause::Reauthenticating);
+                self.close_keeping_session(peer.id(), key, Cause::Reauthenticating);
             }
         }
         for key in self.links.keys().collect::<Vec<_>>() {

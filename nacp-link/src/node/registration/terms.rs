@@ -101,8 +101,9 @@ impl Node {
         other.is_some()
     }
 
-    /// Ends a connection whose admission has expired, or is to be renewed. It waits for nothing, so the app cannot prolong its access.
-    pub(crate) fn end_admission(&mut self, peer: PeerId, key: LinkKey, cause: Cause) {
+    /// Closes a connection by this node's choice: at the end of its admission, for a new login, or to leave a drain. It waits for
+    /// nothing, so the app cannot prolong its access.
+    pub(crate) fn close_keeping_session(&mut self, peer: PeerId, key: LinkKey, cause: Cause) {
         let (Some(known), Some(link)) = (self.peers.get_mut(peer), self.links.get_mut(key)) else {
             return;
         };
