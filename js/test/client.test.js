@@ -133,6 +133,7 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   const kept = [Uint8Array.of(1), 2n ** 64n, Infinity];
   const [bytes, ...rest] = await connection.request("echo", [Buffer.of(1), ...kept.slice(1), new Set([date]), new Map([[1, date]])]);
   assert.deepEqual([Uint8Array.from(bytes), ...rest], [...kept, new Set([TIME]), new Map([[1, TIME]])]);
+  assert.deepEqual([...(await connection.request("echo", { toJSON: () => Uint8Array.of(1).buffer }))], [1]);
 
   const job = connection.run("input", date);
   job.signal(date);
@@ -227,6 +228,25 @@ test("invalid arguments throw at once, and a credential that would be exposed cl
   const connection = connect(t, "chat@ws://host.invalid", { auth: "token", onwarning: ({ reason }) => warnings.push(reason) });
   await assert.rejects(connection.request("echo"), { reason: "terminated" });
   assert.deepEqual([connection.state, connection.error.reason, warnings], ["closed", "exposed", ["exposed"]]);
+});
+
+test("headers that would be lost are a TypeError, and only a watch takes a function", async (t) => {
+  const { app, address } = await serve({ abilities: { echo: () => {} }, jobs: { echo: () => {} } });
+  app.stream("echo", async function* (_, { headers }) {
+    yield headers;
+  });
+  const connection = connect(t, `chat@${address}`);
+  const expected = { name: "TypeError", message: /headers of a request must be a plain object/ };
+  const compute = () => ({ a: "b" });
+  for (const headers of [new Headers({ a: "b" }), new Map([["a", "b"]]), "a: b", compute]) {
+    await assert.rejects(connection.request("echo", {}, { headers }), expected);
+    await assert.rejects(nacp.callMethod(connection, "echo")({}, { headers }), expected);
+    for (const method of ["run", "stream"]) assert.throws(() => connection[method]("echo", {}, { headers }), expected);
+    if (headers !== compute) assert.throws(() => connection.watch("echo", {}, { headers }), expected);
+  }
+  assert.deepEqual(await connection.watch("echo", {}, { headers: compute }).recv(), { ...READABLE, a: "b" });
+  const error = await rejection(connection.watch("echo", {}, { headers: () => new Headers(), timeout: 1 }).recv());
+  assert.match(error.cause.message, expected.message);
 });
 
 test("a connection that has closed itself leaves no listener on the page", async (t) => {

@@ -7,7 +7,7 @@ import { ClientApp } from "./client-app.js";
 import { checkFields } from "../base/fields.js";
 import { keepUnproxied } from "../base/unproxied.js";
 import { takeAppId } from "../transport/page.js";
-import { readable } from "./readable.js";
+import { readable, readableWatch } from "./readable.js";
 import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 
 /** @typedef {import("../../client.js").Connection} Declared */
@@ -101,7 +101,7 @@ class Connection {
 
   /** @type {Declared["watch"]} */
   watch(name, argument, options) {
-    return this.#link.watch(name, argument, readable(options));
+    return this.#link.watch(name, argument, readableWatch(options));
   }
 
   /** @type {Declared["join"]} */

@@ -2,7 +2,7 @@
 // The methods of a generated service client. `client.d.ts` gives them their types.
 
 import { RequestError } from "../base/error.js";
-import { readable } from "./readable.js";
+import { readable, readableWatch } from "./readable.js";
 
 /** @typedef {import("../../client.js").Caller} Caller */
 /** @typedef {(caller: Caller, name: string) => Function} Factory */
@@ -34,7 +34,7 @@ export function duplexMethod(caller, name) {
 
 /** @type {Factory} */
 export function watchMethod(caller, name) {
-  return method(caller, name, (argument, options) => caller.watch(name, argument, readable(options)));
+  return method(caller, name, (argument, options) => caller.watch(name, argument, readableWatch(options)));
 }
 
 /**

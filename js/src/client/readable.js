@@ -19,7 +19,21 @@ export function readable(options = /** @type {Options} */ ({})) {
   return { ...options, headers: withForm(options.headers), [CONVERT]: toSendable };
 }
 
+/**
+ * Like `readable`, for a watch, whose headers may be a function.
+ * @template {{ headers?: Headers, timeout?: number }} Options
+ * @param {Options} [options]
+ * @returns {Options}
+ */
+export function readableWatch(options) {
+  const compute = options?.headers;
+  if (typeof compute !== "function") return readable(options);
+  return { .../** @type {Options} */ (options), headers: async () => withForm(await compute()), [CONVERT]: toSendable };
+}
+
 /** @param {Headers} headers A caller may still choose the form. */
 function withForm(headers) {
-  return typeof headers === "function" ? async () => ({ ...READABLE, ...(await headers()) }) : { ...READABLE, ...headers };
+  // Spreading a `Headers`, a `Map` or a function would silently send none.
+  if (!isPlainObject(headers ?? {})) throw new TypeError("the headers of a request must be a plain object, such as `{ trace: id }`");
+  return { ...READABLE, ...headers };
 }

@@ -24,15 +24,20 @@ export function toSendable(value) {
  */
 function convert(given, key, depth) {
   // A `Buffer` has a `toJSON`.
-  if (ArrayBuffer.isView(given) || given instanceof ArrayBuffer) return given;
+  if (isBytes(given)) return given;
   const value = typeof given === "object" && typeof given?.toJSON === "function" ? given.toJSON(key) : given;
   if (typeof value === "function" || typeof value === "symbol") return undefined;
   // The encoder would send -0 as a float, which is not a valid integer.
   if (value === 0) return 0;
-  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
+  if (typeof value !== "object" || value === null || isBytes(value)) return value;
   if (value instanceof Number || value instanceof String || value instanceof Boolean) return value.valueOf();
   if (depth > PROTOCOL.maxDepth) throw new RangeError("a value is nested too deeply, or is circular");
   return convertContainer(value, depth + 1);
+}
+
+/** @param {unknown} value */
+function isBytes(value) {
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 }
 
 /**
