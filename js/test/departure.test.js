@@ -207,6 +207,19 @@ test("4.10.3: each departure redials within the first reconnect delay, however s
   }
 });
 
+test("4.10.3: failed dials after a departure still back off", async (t) => {
+  const { app, link, server, advance } = await page(t);
+  const dials = t.mock.method(app, "open").mock;
+  post(link, 1);
+  await refuseAll(server);
+  for (const [n, delay] of [100, 200, 400, 800].entries()) {
+    await advance(delay - 1);
+    assert.equal(dials.callCount(), n);
+    await advance(1);
+    assert.equal(dials.callCount(), n + 1);
+  }
+});
+
 test("4.10.3: departures do not keep a refused request waiting beyond the grace period", async (t) => {
   const { link, server, advance } = await page(t, { grace: 1000 });
   const call = post(link, 1);

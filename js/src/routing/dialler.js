@@ -284,7 +284,7 @@ export class Dialler {
         while (link.isDirect) await new Promise((resolve) => this.#napp.waiting.add(resolve));
         // Departures have a backoff of their own, which is spent online.
         if (link.hasDeparted || performance.now() - since > wish.wait) wish.wait = FIRST_WAIT;
-        // The address that this app has left by choice still has its session.
+        // A login stays at the address that has the session.
         if (!wish.isUrgent) rotate(place().addresses);
       }
       const longest = this.#napp.handlers.hasWork ? Math.min(wish.wait, WORKER_WAIT) : wish.wait;
