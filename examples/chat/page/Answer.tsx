@@ -11,8 +11,8 @@ export function Answer({ entry }: { entry: Entry }) {
   const { text, isDone, error } = useText(id);
   const stopping = useAction();
 
-  // Starts the answer again if its producer has died. A server retains each key's outcome, so each lapse needs its own key.
-  const restart = useStream(() => (lapsed_at ? chat.ask({ id, question }, { key: `${id}/${lapsed_at}` }) : undefined), [id, lapsed_at]);
+  // Starts the answer again if its producer has died. A server retains each key's outcome, also a failure, so each try has a new key.
+  const restart = useStream(() => (lapsed_at ? chat.ask({ id, question }, { key: crypto.randomUUID() }) : undefined), [id, lapsed_at]);
 
   const problem = error?.message ?? restart.error?.message ?? stopping.error;
   return (

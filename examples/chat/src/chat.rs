@@ -172,16 +172,20 @@ impl Service {
         let claiming = self.0.write(move |db| {
             let sql = "INSERT OR IGNORE INTO answers (id, owner, question) VALUES (?, ?, ?)";
             let is_new = db.execute(sql, (&id, user, question))? == 1;
+            let sql = "SELECT owner FROM answers WHERE id = ?";
+            if db.query_one(sql, [&id], |row| row.get::<_, i64>(0))? != user {
+                return Err(ChatError::NotFound);
+            }
             let sql = "SELECT count(*) FROM answers WHERE owner = ? AND is_open";
             if is_new && db.query_one(sql, [user], |row| row.get::<_, u32>(0))? > MAX_OPEN_ANSWERS {
                 return Err(ChatError::Busy);
             }
             let sql =
                 "UPDATE answers SET generation = generation + 1, lease = unixepoch('subsec') + ?
-                       WHERE id = ? AND owner = ? AND is_open AND lease < unixepoch('subsec')
+                       WHERE id = ? AND is_open AND lease < unixepoch('subsec')
                        RETURNING generation, question";
             Ok(db
-                .query_one(sql, (LEASE_SECONDS, id, user), |row| row.try_into())
+                .query_one(sql, (LEASE_SECONDS, id), |row| row.try_into())
                 .optional()?)
         });
         claiming.await

@@ -54,7 +54,7 @@ async function expectPrivate(client, id) {
   await failsWith(client.stream("Chat.answer", { id })[Symbol.asyncIterator]().next(), "NotFound");
   await failsWith(client.request("Chat.stop", { id }), "NotFound");
   await assert.rejects(client.join("Chat.ask", id).response(), { kind: "not-found" });
-  await client.run("Chat.ask", { id, question: "mine now" }, { key: `${id}/other` }).response();
+  await failsWith(client.run("Chat.ask", { id, question: "mine now" }, { key: `${id}/other` }).response(), "NotFound");
 }
 
 describe("while both servers run", { concurrency: true }, () => {
