@@ -621,7 +621,7 @@ export interface Link {
   members(options?: Timeout): Promise<Member[]>;
   /**
    * Subscribes to the events that match a pattern, in which `*` matches one segment: `clock:*`. On a link from `connect` or `reach`, the
-   * subscription survives `dropped` and is renewed when the peer returns. On other links it ends there, as all do in Rust.
+   * subscription survives `dropped` and is renewed when the peer returns. On other links it ends there.
    * The `signal` ends the subscribe or the subscription, whose loop then throws `signal.reason`.
    */
   subscribe<P = any>(pattern: string, options?: { signal?: AbortSignal }): Promise<Subscription<P>>;

@@ -123,6 +123,7 @@ pub enum StartError {
 /// | `macros` | `#[nacp::service]` |
 /// | `tower` | tower's layers as [middleware](crate::middleware), and clients as its services |
 /// | `store` | `JobStore`, which persists [`jobs`](Self::jobs) in a file |
+/// | `postgres` | `PostgresStore`, which stores a hub's jobs in PostgreSQL |
 /// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
 /// | `axum` | `nacp::axum::route`, which serves the app on an axum server's port |
