@@ -5,8 +5,8 @@ use std::time::Duration;
 /// Whether a dialled app is redialled when its connection ends, until `NApp::disconnect` is called.
 ///
 /// Attempts use exponential backoff with full jitter, so that apps that lost the same peer do not all return at once. The delay
-/// doubles up to 4 s, or 2 s while the app has jobs or their outcomes, and is reset once a connection outlasts it. There is no
-/// further attempt after `version-mismatch`, `unauthorized` or `dual-gateway`, except under `Connect::forever`.
+/// doubles up to 4 s, or 2 s while the app has jobs or their outcomes, and is reset once a connection outlasts it, or leaves a
+/// drain. There is no further attempt after `version-mismatch`, `unauthorized` or `dual-gateway`, except under `Connect::forever`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reconnect {
     pub(crate) is_enabled: bool,

@@ -1,5 +1,6 @@
 //! A client that leaves a draining server (specification, 4.10).
 
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
@@ -14,6 +15,9 @@ use crate::feed::{DAY, Feed, FeedClient, Site, secs, soon};
 use crate::resuming::{Numbers, NumbersClient, count};
 use crate::support::{Log, ms};
 
+/// A backend at which a dial fails at once. At any other, it waits for a listener.
+const REFUSING: &str = "refusing";
+
 /// Sends each new connection to the present backend, and notes when that was dialled.
 #[derive(Debug, Clone)]
 struct Proxy {
@@ -26,8 +30,11 @@ struct Proxy {
 impl Transport for Proxy {
     async fn dial(&self, _: &Target, stages: &Stages) -> Result<Channel, TransportError> {
         self.dials.lock().unwrap().push(Instant::now());
-        let backend = self.backend.lock().unwrap().parse().unwrap();
-        self.interface.dial(&backend, stages).await
+        let backend = *self.backend.lock().unwrap();
+        if backend == REFUSING {
+            return Err(TransportError::Io(ErrorKind::ConnectionRefused.into()));
+        }
+        self.interface.dial(&backend.parse().unwrap(), stages).await
     }
 
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
@@ -66,6 +73,14 @@ fn server(site: &Site, log: &Log, address: &'static str) -> Builder {
 impl Deploy {
     async fn new() -> Self {
         Self::with(|it| it.leave_on_drain().forever().unwrap()).await
+    }
+
+    async fn reconnecting(reconnect: Reconnect, is_forever: bool) -> Self {
+        Self::with(|it| match it.leave_on_drain().reconnect(reconnect) {
+            it if is_forever => it.forever().unwrap(),
+            it => drop(tokio::spawn(it.into_future())),
+        })
+        .await
     }
 
     async fn with(connect: impl FnOnce(Connect)) -> Self {
@@ -194,7 +209,7 @@ async fn without_a_successor_it_redials_with_backoff_and_every_call_runs_once() 
     }
     assert!(dials.len() > 8);
     let _new = deploy.successor().await;
-    sleep(secs(10)).await;
+    sleep(secs(20)).await;
     assert!(level.is_connected());
 }
 
@@ -203,11 +218,7 @@ async fn each_departure_redials_within_the_first_reconnect_delay() {
     // Without a reset, a connection would have to last 4 s to keep this delay from doubling.
     let reconnect = Reconnect::after(secs(2));
     for is_forever in [true, false] {
-        let deploy = Deploy::with(|it| match it.leave_on_drain().reconnect(reconnect) {
-            it if is_forever => it.forever().unwrap(),
-            it => drop(tokio::spawn(it.into_future())),
-        })
-        .await;
+        let deploy = Deploy::reconnecting(reconnect, is_forever).await;
         let mut level = deploy.feed.level();
         assert_eq!(level.recv().await, Ok(1));
         let mut changes = deploy.app.watch_links();
@@ -217,6 +228,21 @@ async fn each_departure_redials_within_the_first_reconnect_delay() {
             while next(secs(20)).await.cause != Cause::PeerDraining {}
             assert_eq!(next(ms(2001)).await.state, LinkState::Online);
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_dials_after_a_departure_back_off() {
+    for is_forever in [true, false] {
+        let deploy = Deploy::reconnecting(Reconnect::default(), is_forever).await;
+        let mut level = deploy.feed.level();
+        assert_eq!(level.recv().await, Ok(1));
+        *deploy.proxy.backend.lock().unwrap() = REFUSING;
+        deploy.drain().await;
+        sleep(secs(60)).await;
+        // About 35 with delays of up to 4 s, and 1,200 if they stayed at 100 ms.
+        let redials = deploy.redials();
+        assert!((15..200).contains(&redials), "{redials}");
     }
 }
 

@@ -300,7 +300,7 @@ async fn a_watch_that_keeps_trying_outlasts_refusals_but_not_a_permanent_error()
     assert_eq!(error.to_string(), "refused: expired token");
     sleep(secs(600)).await;
     refusal.send_replace(None);
-    assert_eq!(tokio::time::timeout(secs(5), level.recv()).await, Ok(Ok(0)));
+    assert_eq!(tokio::time::timeout(secs(6), level.recv()).await, Ok(Ok(0)));
 
     refusal.send_replace(Some(HandlerError::permanent("banned")));
     let error = client.level().keep_trying().recv().await.unwrap_err();

@@ -77,8 +77,9 @@ impl Node {
         }
     }
 
-    /// Returns whether the link is offline because it has [left](Self::leave_on_drain) a drain. The driver then resets its reconnect
-    /// backoff, because departures have their own, which is spent online.
+    /// Returns whether the link is offline because it has [left](Self::leave_on_drain) a drain. That holds until it is online again.
+    ///
+    /// The driver resets its reconnect backoff once for each departure, because departures have their own, which is spent online.
     pub fn has_departed(&self, app: &AppId) -> bool {
         self.links.of(app).is_some_and(Link::has_departed)
     }

@@ -248,12 +248,13 @@ struct Redial {
 impl Redial {
     async fn run(mut self: Box<Self>, driver: Arc<Driver>, link_changed: Arc<Notify>) {
         let mut network_changed = driver.network.notified();
+        let mut has_connected = true;
         loop {
             let since = now();
             while driver.lock().node().here(&self.app).is_some() {
                 link_changed.notified().await;
             }
-            let has_departed = driver.lock().node().has_departed(&self.app);
+            let has_departed = has_connected && driver.lock().node().has_departed(&self.app);
             let lasted = now().saturating_duration_since(since);
             self.backoff.handle_end(lasted, has_departed);
             // A login stays at the address that has the session.
@@ -272,6 +273,7 @@ impl Redial {
             if driver.lock().dialler.handle_redialled(&self.app, began) {
                 driver.wake_senders();
             }
+            has_connected = result.is_ok();
             let Err(error) = result else {
                 self.backoff.is_in_use = false;
                 continue;
