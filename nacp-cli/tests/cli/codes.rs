@@ -116,6 +116,21 @@ fn every_command_is_here() {
     }
 }
 
+/// Windows gives the main thread 1 MiB, and its frames are somewhat larger.
+#[cfg(unix)]
+#[test]
+fn every_command_fits_a_small_stack() {
+    let target = closed_port();
+    for args in DIALLING {
+        let mut limited = std::process::Command::new("sh");
+        limited.args(["-c", r#"ulimit -s 768; exec "$@""#, "sh"]);
+        limited.arg(command().get_program());
+        limited.args(aimed(args, &target.to_string())).env_clear();
+        let output = limited.output().unwrap();
+        assert_eq!(output.status.code(), Some(3), "{args:?} {output:?}");
+    }
+}
+
 #[test]
 fn a_usage_error_ends_with_2() {
     for (turn, command) in crate::help::commands().iter().enumerate() {
