@@ -316,6 +316,16 @@ async fn give_up_half_way(net: Net, rounds: u32, cut_every: Option<u32>) -> Outc
         .start()
         .await?;
     let mut events = server.events();
+    // In each round, because unread events keep their payloads, which would exceed the `memory_max` of a 32-bit platform.
+    let mut check_events = || {
+        while let Some(Some(event)) = futures_util::FutureExt::now_or_never(events.next()) {
+            if &*event.name == "nact:peer:error" {
+                let reason = crate::support::reason_of(&event);
+                let is_cut = cut_every.is_some() && reason.as_deref() == Some("transport-error");
+                assert!(is_cut, "no error of framing: {reason:?}, seed {seed}");
+            }
+        }
+    };
     let line = net.line_to(&server).await;
     let client = small_buffers(net.node("client")).start().await?;
     client.connect(line.target()).await?;
@@ -343,6 +353,7 @@ async fn give_up_half_way(net: Net, rounds: u32, cut_every: Option<u32>) -> Outc
             }
         }
         signals.push(send_number(&client, "server", &job, round));
+        check_events();
         if random(3) == 0 {
             for signal in signals.drain(..) {
                 within("a signal", signal).await??;
@@ -372,13 +383,7 @@ async fn give_up_half_way(net: Net, rounds: u32, cut_every: Option<u32>) -> Outc
             && link.ack_pending.count + link.in_flight.count + link.backlog.count == 0
     })
     .await;
-    while let Some(Some(event)) = futures_util::FutureExt::now_or_never(events.next()) {
-        if &*event.name == "nact:peer:error" {
-            let reason = crate::support::reason_of(&event);
-            let is_cut = cut_every.is_some() && reason.as_deref() == Some("transport-error");
-            assert!(is_cut, "no error of framing: {reason:?}, seed {seed}");
-        }
-    }
+    check_events();
     Ok(())
 }
 
