@@ -1,4 +1,4 @@
-//! What encoding and decoding take from the heap. The count is the process's own, so these tests run on its only thread.
+//! What encoding and decoding take from the heap.
 
 #![expect(
     clippy::unwrap_used,
@@ -7,31 +7,23 @@
 
 use std::hint::black_box;
 
+use allocation_counter::AllocationInfo;
 use bytes::{Bytes, BytesMut};
-use libtest_mimic::{Arguments, Trial};
 use nacp_proto::{AppId, Body, Message, MessageId, Payload, RequestKind, Response};
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
-#[global_allocator]
-static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
-
-fn total_blocks() -> u64 {
-    let stats = HEAP.stats();
-    (stats.allocations + stats.reallocations) as u64
+/// Counts only this thread's allocations, because the harness and the other tests allocate too.
+fn measure<T>(work: impl FnOnce() -> T) -> AllocationInfo {
+    allocation_counter::measure(|| drop(black_box(work())))
 }
 
 /// How many blocks `work` takes from the heap.
 fn blocks<T>(work: impl FnOnce() -> T) -> u64 {
-    let before = total_blocks();
-    black_box(work());
-    total_blocks() - before
+    measure(work).count_total
 }
 
 /// How many bytes `work` allocates in all, which bounds its peak.
 fn allocated<T>(work: impl FnOnce() -> T) -> usize {
-    let before = HEAP.stats().bytes_allocated;
-    black_box(work());
-    HEAP.stats().bytes_allocated - before
+    measure(work).bytes_total.try_into().unwrap()
 }
 
 fn message(body: Body) -> Message {
@@ -69,30 +61,13 @@ fn of_a_call() -> [Message; 3] {
     ]
 }
 
-fn main() {
-    let arguments = Arguments {
-        test_threads: Some(1),
-        ..Arguments::from_args()
-    };
-    macro_rules! trials {
-        ($($test:ident),*) => {
-            vec![$(Trial::test(stringify!($test), || { $test(); Ok(()) })),*]
-        };
-    }
-    let trials = trials![
-        the_counters_count,
-        encoding_into_room_and_decoding_allocate_nothing,
-        a_large_payload_is_not_copied,
-        t_01_memory_does_not_follow_declared_lengths
-    ];
-    libtest_mimic::run(&arguments, trials).exit();
-}
-
+#[test]
 fn the_counters_count() {
     assert!(allocated(|| vec![0_u8; 1 << 20]) >= 1 << 20);
     assert_eq!(blocks(|| Box::new(5)), 1);
 }
 
+#[test]
 fn encoding_into_room_and_decoding_allocate_nothing() {
     for message in of_a_call() {
         // The bytes, and the counter that shares them.
@@ -106,6 +81,7 @@ fn encoding_into_room_and_decoding_allocate_nothing() {
     }
 }
 
+#[test]
 fn a_large_payload_is_not_copied() {
     let large = Bytes::from(vec![7; 1 << 20]);
     assert!(allocated(|| request(Payload::byte_string(large.clone())).encode()) < 1024);
@@ -115,6 +91,7 @@ fn a_large_payload_is_not_copied() {
     assert!(allocated(|| Message::decode(&bytes)) < 1024);
 }
 
+#[test]
 fn t_01_memory_does_not_follow_declared_lengths() {
     let whole = request(Payload::null()).encode().to_bytes();
     let key = b"\x67payload";
