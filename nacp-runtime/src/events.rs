@@ -99,7 +99,8 @@ impl NodeEvent {
 ///
 /// The buffer is bounded: when it is full, the oldest event is dropped and counted in
 /// [`NodeEvent::missed`]. While the stream exists, the node builds a report for every message,
-/// which costs throughput. The stream ends when the node terminates.
+/// which costs throughput. An unread report keeps its payload, which counts against `memory_max`.
+/// The stream ends when the node terminates.
 #[must_use = "dropping the stream ends it"]
 pub struct Events {
     queue: Arc<ItemQueue<Emitted>>,
