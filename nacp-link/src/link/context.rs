@@ -37,6 +37,12 @@ impl Context {
         Ok(())
     }
 
+    /// Returns whether we have left the app because it drains, and have not yet returned.
+    #[inline]
+    pub(super) fn has_departed(&self) -> bool {
+        self.drain.as_ref().is_some_and(|it| it.has_left())
+    }
+
     /// Returns whether the app has the permission for an action.
     pub(super) fn may(&self, action: Wish<'_>) -> bool {
         self.config.may(&self.app, self.user.as_ref(), action)

@@ -160,6 +160,6 @@ impl Link {
     }
 
     pub(crate) fn has_departed(&self) -> bool {
-        self.cx.drain.as_ref().is_some_and(|it| it.has_left())
+        self.cx.has_departed()
     }
 }

@@ -51,7 +51,7 @@ pub(crate) fn evicting_rank(cx: &Context, rank: Rank) -> Option<Rank> {
     }
     let evicts = match cx.config.overflow {
         // An outage that this node has chosen must cost no message.
-        OverflowPolicy::EvictOffline if cx.drain.as_ref().is_some_and(|it| it.has_left()) => false,
+        OverflowPolicy::EvictOffline if cx.has_departed() => false,
         OverflowPolicy::EvictOffline => !cx.state.is_online() && cx.state.was_online(),
         OverflowPolicy::Wait => false,
         OverflowPolicy::Evict => true,
