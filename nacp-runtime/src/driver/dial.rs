@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Waker;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use nacp_link::{DialError, DialId, Origin, Settlement};
@@ -90,6 +90,12 @@ impl Driver {
 
     pub(super) fn next_delay(&self, backoff: &mut Backoff) -> Duration {
         backoff.next_delay(self.lock().endpoint.max_redial_delay())
+    }
+
+    /// Tells a backoff that the connection on which `app` came online at `since` has ended.
+    pub(super) fn note_end(&self, backoff: &mut Backoff, app: &AppId, since: Instant) {
+        let has_departed = self.lock().node().has_departed(app);
+        backoff.handle_end(now().saturating_duration_since(since), has_departed);
     }
 
     /// `network_changed` must be older than the failed attempt, which may have used the old network.
@@ -248,43 +254,52 @@ struct Redial {
 impl Redial {
     async fn run(mut self: Box<Self>, driver: Arc<Driver>, link_changed: Arc<Notify>) {
         let mut network_changed = driver.network.notified();
-        let mut has_connected = true;
         loop {
             let since = now();
-            while driver.lock().node().here(&self.app).is_some() {
+            while self.is_online(&driver) {
                 link_changed.notified().await;
             }
-            let has_departed = has_connected && driver.lock().node().has_departed(&self.app);
-            let lasted = now().saturating_duration_since(since);
-            self.backoff.handle_end(lasted, has_departed);
-            // A login stays at the address that has the session.
-            if self.reauthentications == driver.reauthentications() {
-                Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;
-                spread(&mut self.target, random());
-            }
-            network_changed = driver.network.notified();
-            self.reauthentications = driver.reauthentications();
-            let began = now();
-            // A link that has worked outlasts a refusal, which may be an outage of the proxy's directory.
-            let rests = &mut Rests::default();
-            // Boxed, because there is one such task for each link and it is usually idle.
-            let result =
-                Box::pin(try_addresses(&driver, &mut self.target, &self.dial, rests)).await;
-            if driver.lock().dialler.handle_redialled(&self.app, began) {
-                driver.wake_senders();
-            }
-            has_connected = result.is_ok();
-            let Err(error) = result else {
-                self.backoff.is_in_use = false;
-                continue;
-            };
-            tracing::debug!(app = %self.app, %error, "cannot reconnect");
-            if !self.backoff.may_heal(&error) {
-                tracing::warn!(app = %self.app, %error, "giving up reconnecting");
-                self.give_up(&driver, &link_changed);
-                Box::pin(driver.reauthenticated_since(self.reauthentications)).await;
+            driver.note_end(&mut self.backoff, &self.app, since);
+            // The futures are boxed, because there is one such task for each link and it is usually idle.
+            loop {
+                // A login stays at the address that has the session.
+                if self.reauthentications == driver.reauthentications() {
+                    Box::pin(driver.back_off(&mut self.backoff, network_changed)).await;
+                    spread(&mut self.target, random());
+                }
+                network_changed = driver.network.notified();
+                if Box::pin(self.redial(&driver, &link_changed)).await || self.is_online(&driver) {
+                    break;
+                }
             }
         }
+    }
+
+    /// Tries each address, and returns whether one has connected. After a final refusal, waits for new credentials.
+    async fn redial(&mut self, driver: &Arc<Driver>, link_changed: &Arc<Notify>) -> bool {
+        self.reauthentications = driver.reauthentications();
+        let began = now();
+        // A link that has worked outlasts a refusal, which may be an outage of the proxy's directory.
+        let rests = &mut Rests::default();
+        let result = try_addresses(driver, &mut self.target, &self.dial, rests).await;
+        if driver.lock().dialler.handle_redialled(&self.app, began) {
+            driver.wake_senders();
+        }
+        let Err(error) = result else {
+            self.backoff.is_in_use = false;
+            return true;
+        };
+        tracing::debug!(app = %self.app, %error, "cannot reconnect");
+        if !self.backoff.may_heal(&error) {
+            tracing::warn!(app = %self.app, %error, "giving up reconnecting");
+            self.give_up(driver, link_changed);
+            driver.reauthenticated_since(self.reauthentications).await;
+        }
+        false
+    }
+
+    fn is_online(&self, driver: &Driver) -> bool {
+        driver.lock().node().here(&self.app).is_some()
     }
 
     fn give_up(&self, driver: &Arc<Driver>, link_changed: &Arc<Notify>) {

@@ -153,8 +153,9 @@ impl Task {
         loop {
             let since = now();
             self.wait_until(|it| !it.is_online()).await;
-            let lasted = now().saturating_duration_since(since);
-            self.backoff.handle_end(lasted, self.has_departed());
+            if let Some(app) = self.forever.app.get() {
+                driver.note_end(&mut self.backoff, app, since);
+            }
             // A login stays at the address that has the session.
             if self.reauthentications != driver.reauthentications()
                 || !Box::pin(self.pause(driver.network.notified())).await
@@ -258,11 +259,6 @@ impl Task {
     fn is_online(&self) -> bool {
         let app = self.forever.app.get();
         app.is_some_and(|app| self.driver.lock().node().here(app).is_some())
-    }
-
-    fn has_departed(&self) -> bool {
-        let app = self.forever.app.get();
-        app.is_some_and(|app| self.driver.lock().node().has_departed(app))
     }
 
     async fn wait_until(&self, condition: fn(&Self) -> bool) {
