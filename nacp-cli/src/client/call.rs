@@ -202,7 +202,7 @@ pub(crate) async fn run(
     let notes = output.notes();
     let mut called = call.document(notes);
     let calling = carry_out(&mut call, &mut called, &session, plan, output, interrupt);
-    let calling = session.unless_refused(Box::pin(calling));
+    let calling = session.unless_refused(calling);
     let mut answered = session.tell_cuts_during(notes, calling).await;
     if let Err(Stop::Failed(failure)) = &mut answered
         && !has_argument

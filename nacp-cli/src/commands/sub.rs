@@ -156,7 +156,7 @@ pub(super) async fn listen(
         }
     }
     let working = interrupt.guard("sub", listening.go(&session, plan, output));
-    let working = session.unless_refused(Box::pin(working));
+    let working = session.unless_refused(working);
     let ended = session.tell_cuts_during(notes, working).await;
     listening.sum_up(output.notes());
     session.close(interrupt).await;

@@ -43,7 +43,7 @@ pub(crate) async fn run(
     };
     let has_argument = argument.is_some();
     let running = pipe.run(name, argument.unwrap_or_else(Payload::empty));
-    let mut outcome = session.unless_refused(Box::pin(running)).await;
+    let mut outcome = session.unless_refused(running).await;
     drop(pipe);
     match &mut outcome {
         Ok(result) => print_result(result, notes),

@@ -66,7 +66,7 @@ impl History<'_> {
             })
             .await
         });
-        let working = session.unless_refused(Box::pin(working));
+        let working = session.unless_refused(working);
         let result = session.tell_cuts_during(notes, working).await;
         session.close(interrupt).await;
         result

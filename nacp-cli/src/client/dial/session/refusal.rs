@@ -12,14 +12,18 @@ use crate::ui::output::Notes;
 
 impl Session {
     /// Runs `work`, but does not let it wait for a link that cannot return.
-    pub(crate) async fn unless_refused<T, E: From<Failure>>(
+    pub(crate) fn unless_refused<T, E: From<Failure>>(
         &self,
         work: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, E> {
-        tokio::select! {
-            biased;
-            result = work => result,
-            failure = self.refused() => Err(failure.into()),
+    ) -> impl Future<Output = Result<T, E>> {
+        // In an unoptimized build, each future around it would put another copy of it on the stack.
+        let work = Box::pin(work);
+        async move {
+            tokio::select! {
+                biased;
+                result = work => result,
+                failure = self.refused() => Err(failure.into()),
+            }
         }
     }
 
