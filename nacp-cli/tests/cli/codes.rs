@@ -121,13 +121,12 @@ fn every_command_is_here() {
 #[test]
 fn every_command_fits_a_small_stack() {
     let target = closed_port();
+    let limit = ["sh", "-c", r#"ulimit -s 768; exec "$0" "$@""#];
     for args in DIALLING {
-        let mut limited = std::process::Command::new("sh");
-        limited.args(["-c", r#"ulimit -s 768; exec "$@""#, "sh"]);
-        limited.arg(command().get_program());
-        limited.args(aimed(args, &target.to_string())).env_clear();
-        let output = limited.output().unwrap();
-        assert_eq!(output.status.code(), Some(3), "{args:?} {output:?}");
+        let mut limited =
+            crate::support::through(&limit, command().args(aimed(args, &target.to_string())));
+        let run = finish(limited.spawn().unwrap());
+        assert_eq!(run.code, 3, "{args:?} {}", run.stderr);
     }
 }
 

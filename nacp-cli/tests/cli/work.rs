@@ -9,13 +9,13 @@ mod values;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::json;
 
 use crate::input::assert_fails;
 use crate::support::farm::{Daemon, Farm, eventually};
-use crate::support::{Served, finish, run, signal};
+use crate::support::{Served, finish, run, signal, through};
 
 /// Commits a checkpoint and blocks with a grandchild. A later attempt returns the checkpoint.
 ///
@@ -55,17 +55,7 @@ fn wrapped(farm: &Farm, wrapper: &[&str], script: &str) -> Daemon {
 
 /// Starts `inner` in the farm's directory, as the arguments of `wrapper`.
 pub(crate) fn start_through(farm: &Farm, wrapper: &[&str], inner: &Command) -> Daemon {
-    let mut command = Command::new(wrapper[0]);
-    command.args(&wrapper[1..]).arg(inner.get_program());
-    command.args(inner.get_args());
-    for (name, value) in inner.get_envs() {
-        match value {
-            Some(value) => command.env(name, value),
-            None => command.env_remove(name),
-        };
-    }
-    command.current_dir(farm.path("")).stdin(Stdio::null());
-    Daemon::start(command.stdout(Stdio::piped()))
+    Daemon::start(through(wrapper, inner).current_dir(farm.path("")))
 }
 
 #[test]

@@ -95,6 +95,25 @@ pub(crate) fn command() -> Command {
     command
 }
 
+/// `inner` as the arguments of `wrapper`, with its environment and the pipes of [`command`].
+#[cfg(unix)]
+pub(crate) fn through(wrapper: &[&str], inner: &Command) -> Command {
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).arg(inner.get_program());
+    command.args(inner.get_args());
+    for (name, value) in inner.get_envs() {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    command
+}
+
 /// Runs the binary to its end, which must come within a minute.
 pub(crate) fn run(args: &[&str]) -> Run {
     finish(command().args(args).spawn().unwrap())
