@@ -51,6 +51,14 @@ export function checkExtendedFields(what, given, released, added) {
 }
 
 /**
+ * Returns the entries of a `Headers` or a `Map` as an object, because a spread or the encoder would silently drop them.
+ * @param {any} headers Anything else is returned as it is.
+ */
+export function plainHeaders(headers) {
+  return typeof headers?.get === "function" ? Object.fromEntries(headers) : headers;
+}
+
+/**
  * Throws a `TypeError` unless the option `signal` is absent or an `AbortSignal`, which may be of another realm.
  * @param {any} signal
  */

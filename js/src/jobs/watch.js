@@ -5,7 +5,7 @@ import { onAbort } from "./abandon.js";
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";
 import { RequestError, StreamError } from "../base/error.js";
-import { checkFields } from "../base/fields.js";
+import { checkFields, plainHeaders } from "../base/fields.js";
 import { Reopening } from "./reopening.js";
 import { StreamJob } from "./streamjob.js";
 import { Deadline, MAX_TIMER } from "../base/timer.js";
@@ -143,7 +143,7 @@ export class Watch {
   async #follow(givenArgument, givenHeaders, convert) {
     // The caller may change these objects before a later attempt.
     const argument = new Encoded(convert ? convert(givenArgument) : givenArgument);
-    const headers = givenHeaders && typeof givenHeaders === "object" ? { ...givenHeaders } : givenHeaders;
+    const headers = givenHeaders && typeof givenHeaders === "object" ? { ...plainHeaders(givenHeaders) } : givenHeaders;
     while (!this.#end) {
       try {
         await this.#attempt(argument, headers);

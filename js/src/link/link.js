@@ -8,7 +8,7 @@ import { Encoded } from "../wire/cbor.js";
 import { CurrentMessages, describeRequests } from "./current.js";
 import { Departure } from "./departure.js";
 import { RequestError } from "../base/error.js";
-import { checkExtendedFields, checkFields, checkSignal } from "../base/fields.js";
+import { checkExtendedFields, checkFields, checkSignal, plainHeaders } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
@@ -144,7 +144,7 @@ export class Link {
 
   #askPatiently(name, argument, { timeout, headers, signal, login }) {
     // The caller may change these objects while the request is held.
-    const [payload, options] = [new Encoded(argument), { headers: headers && { ...headers }, signal, login }];
+    const [payload, options] = [new Encoded(argument), { headers: headers && { ...plainHeaders(headers) }, signal, login }];
     const attempt = (giveBack, left) => this.ask("ability", name, payload, { ...options, timeout: left, giveBack });
     return this.holder.send(attempt, { size: payload.length, timeout, signal, login });
   }
@@ -557,7 +557,7 @@ export class Link {
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
   ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack, login } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
-    const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
+    const meta = { kind, target, ...(this.isNative && { limit, key, headers: plainHeaders(headers) }) };
     // A key makes a request repeatable.
     const isAtMostOnce = job?.isAtMostOnce || (this.#napp.isAtMostOnce && !meta.key);
     return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login, isAtMostOnce });
