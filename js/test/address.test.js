@@ -38,6 +38,23 @@ test("an @ in a path or a query does not change the host", () => {
   assert.deepEqual(parseTarget("wss://page/7@a/?user=b@c"), { app: "page/7", addresses: ["wss://a/?user=b@c"] });
 });
 
+test("a URL without an app whose path has an @ is refused, instead of dialling the text behind it", () => {
+  const expected = { name: "TypeError", message: /^`[^?]+` is ambiguous/ };
+  for (const target of [
+    "wss://chat.test/users/ann@mail.test/nacp?token=7",
+    "ws://chat:8/ann@mail.test",
+    "ws://localhost/ann@/nacp",
+    "wss://chat/users/@ann",
+    "wss://hub@chat/ann@mail.test",
+    "https://chat/ann@mail.test",
+  ]) {
+    assert.throws(() => parseTarget(target), expected, target);
+  }
+  assert.deepEqual(parseTarget("wss://ann@mail.test@a"), { app: "ann@mail.test", addresses: ["wss://a"] });
+  assert.deepEqual(parseTarget("tls://chat.test/7@a:1"), { app: "chat.test/7", addresses: ["tls://a:1"] });
+  assert.deepEqual(parseTarget("chat.test/7@wss://a"), { app: "chat.test/7", addresses: ["wss://a"] });
+});
+
 test("an HTTP URL stands for that of its WebSocket", () => {
   assert.deepEqual(parseTarget("chat@HTTPS://a/nacp#top"), { app: "chat", addresses: ["wss://a/nacp"] });
   assert.deepEqual(parseTarget("http://a:1,b:2"), { addresses: ["ws://a:1", "ws://b:2"] });

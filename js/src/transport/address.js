@@ -43,7 +43,23 @@ export function parseTarget(target) {
   const [app, list] = [target.slice(0, at), target.slice(at + 1)];
   const [scheme] = SCHEME.exec(app.trimStart()) ?? [];
   if (!scheme || SCHEME.test(list)) return { app, addresses: splitAddresses(list) };
-  return { app: app.trimStart().slice(scheme.length), addresses: splitAddresses(scheme + list) };
+  const name = app.trimStart().slice(scheme.length);
+  if (mayBeHostAndPath(scheme, name)) {
+    throw new TypeError(`\`${withoutQuery(target)}\` is ambiguous: put the app first, as in \`APP@${scheme}HOST\`, or write the path's @ as %40`);
+  }
+  return { app: name, addresses: splitAddresses(scheme + list) };
+}
+
+/**
+ * Whether the text between a scheme and an `@` may be the start of a URL. If so, dialling the rest would send a token to another host.
+ * @param {string} scheme
+ * @param {string} text
+ */
+function mayBeHostAndPath(scheme, text) {
+  if (!text.includes("/") || !/^(ws|http)/i.test(scheme)) return false;
+  // Released programs may write `wss://worker/7@HOST`.
+  const [first] = text.split("/");
+  return /^http/i.test(scheme) || /[.:@]|^localhost$/i.test(first) || text.endsWith("/");
 }
 
 /**
