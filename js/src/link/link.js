@@ -179,7 +179,8 @@ export class Link {
   }
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
-  subscribe(pattern, { signal } = {}) {
+  subscribe(pattern, options) {
+    const signal = options?.signal || undefined;
     checkSignal(signal);
     const { responseTimeout, grace } = this.#napp.options;
     const login = this.currentLogin;
