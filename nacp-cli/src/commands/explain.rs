@@ -25,6 +25,15 @@ struct Explained {
     #[serde(skip_serializing_if = "Option::is_none")]
     exit_code: Option<ExitCode>,
     reasons: Vec<&'static Known>,
+    /// Apart from `reasons`, whose readers may rely on unique words and on the released values of `met`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    states: Vec<&'static Known>,
+}
+
+impl Explained {
+    fn meanings(&self) -> impl Iterator<Item = &'static Known> {
+        self.reasons.iter().chain(&self.states).copied()
+    }
 }
 
 #[derive(Serialize)]
@@ -41,22 +50,21 @@ pub(crate) fn run(args: &ExplainArgs, output: &mut Output) -> Result<(), Stop> {
     if let Some(exit) = exit_code(code) {
         return explain_exit(exit, output);
     }
-    let reasons = reasons::meanings(code);
-    if reasons.is_empty() {
-        return Err(unknown(code).into());
-    }
-    for known in &reasons {
+    let failure = reasons::find(code).or_else(|| reasons::find_retired(code));
+    let explained = Explained {
+        exit_code: None,
+        reasons: failure.into_iter().collect(),
+        states: reasons::states().filter(|it| it.word == code).collect(),
+    };
+    let first = explained.meanings().next().ok_or_else(|| unknown(code))?;
+    for known in explained.meanings() {
         output.human(Tone::Strong.paint(known.word))?;
         told("type", known.met.words(), output)?;
         told("means", known.meaning, output)?;
         told("heals", known.heals, output)?;
         told("try", known.advice, output)?;
     }
-    rows(reasons.iter().copied(), output)?;
-    let explained = Explained {
-        exit_code: None,
-        reasons,
-    };
+    rows(std::iter::once(first), output)?;
     Ok(output.document("explain", explained, None)?)
 }
 
@@ -67,14 +75,15 @@ fn list(output: &mut Output) -> Result<(), Stop> {
     }
     output.human("")?;
     output.human(Tone::Strong.paint("Reasons, and where they occur"))?;
-    for known in reasons::all() {
-        output.human(format_args!("{:<25} {}", known.word, known.met.words()))?;
-    }
-    rows(reasons::all(), output)?;
     let explained = Explained {
         exit_code: None,
-        reasons: reasons::all().collect(),
+        reasons: reasons::failures().collect(),
+        states: reasons::states().collect(),
     };
+    for known in explained.meanings() {
+        output.human(format_args!("{:<25} {}", known.word, known.met.words()))?;
+    }
+    rows(reasons::failures(), output)?;
     Ok(output.document("explain", explained, None)?)
 }
 
@@ -91,6 +100,7 @@ fn explain_exit(exit: Exit, output: &mut Output) -> Result<(), Stop> {
             when: when(exit),
         }),
         reasons: Vec::new(),
+        states: Vec::new(),
     };
     Ok(output.document("explain", explained, None)?)
 }

@@ -58,21 +58,17 @@ pub(crate) fn find(word: &str) -> Option<&'static Known> {
     failures().find(|known| known.word == word)
 }
 
-/// Returns every present meaning of a word, or else the one that it had in earlier versions.
-pub(crate) fn meanings(word: &str) -> Vec<&'static Known> {
-    let is_it = |known: &&Known| known.word == word;
-    let mut meanings: Vec<_> = all().filter(is_it).collect();
-    if meanings.is_empty() {
-        meanings.extend(retired::RETIRED.iter().find(is_it));
-    }
-    meanings
+/// Looks up a reason that only earlier versions report.
+pub(crate) fn find_retired(word: &str) -> Option<&'static Known> {
+    retired::RETIRED.iter().find(|known| known.word == word)
+}
+
+/// The causes of a link's changes, and the reasons for which a job waits. A failure may have the same word.
+pub(crate) fn states() -> impl Iterator<Item = &'static Known> {
+    causes::CAUSES.iter().chain(waits::WAITS)
 }
 
 /// In the order in which they are met.
-pub(crate) fn all() -> impl Iterator<Item = &'static Known> {
-    failures().chain(causes::CAUSES).chain(waits::WAITS)
-}
-
 pub(crate) fn failures() -> impl Iterator<Item = &'static Known> {
     [link::LINK, traffic::TRAFFIC, kinds::KINDS, here::HERE]
         .into_iter()
@@ -82,7 +78,7 @@ pub(crate) fn failures() -> impl Iterator<Item = &'static Known> {
 /// The word that was probably meant.
 pub(crate) fn nearest(word: &str) -> Option<&'static str> {
     let folded = fold(word);
-    let words = all().map(|known| known.word);
+    let words = failures().chain(states()).map(|known| known.word);
     words
         .map(|candidate| (distance(&folded, &fold(candidate)), candidate))
         .min()
@@ -117,7 +113,7 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use super::{Met, failures, meanings, nearest};
+    use super::{Met, failures, nearest, states};
 
     #[test]
     fn each_word_is_there_once() {
@@ -154,7 +150,7 @@ mod tests {
     fn assert_explained(words: impl IntoIterator<Item = impl Into<String>>, sample: &str) {
         let mut words: Vec<String> = words.into_iter().map(Into::into).collect();
         assert!(words.iter().any(|word| word == sample), "{words:?}");
-        words.retain(|word| meanings(word).is_empty());
+        words.retain(|word| failures().chain(states()).all(|known| known.word != word));
         assert_eq!(words, [""; 0]);
     }
 
@@ -193,12 +189,6 @@ mod tests {
             });
             assert_explained(reasons, sample);
         }
-    }
-
-    #[test]
-    fn a_word_with_two_meanings_has_both() {
-        let places: Vec<_> = meanings("expired").iter().map(|known| known.met).collect();
-        assert_eq!(places, [Met::Answer, Met::Link]);
     }
 
     #[test]
