@@ -44,7 +44,8 @@ test("a URL without an app whose path has an @ is refused, instead of dialling t
     "wss://chat.test/users/ann@mail.test/nacp?token=7",
     "ws://chat:8/ann@mail.test",
     "ws://localhost/ann@/nacp",
-    "wss://chat/users/@ann",
+    "wss://chat/@ann",
+    "wss://chat/users/ann@mail.test?token=7",
     "wss://hub@chat/ann@mail.test",
     "https://chat/ann@mail.test",
   ]) {
@@ -53,6 +54,13 @@ test("a URL without an app whose path has an @ is refused, instead of dialling t
   assert.deepEqual(parseTarget("wss://ann@mail.test@a"), { app: "ann@mail.test", addresses: ["wss://a"] });
   assert.deepEqual(parseTarget("tls://chat.test/7@a:1"), { app: "chat.test/7", addresses: ["tls://a:1"] });
   assert.deepEqual(parseTarget("chat.test/7@wss://a"), { app: "chat.test/7", addresses: ["wss://a"] });
+  assert.deepEqual(parseTarget("wss://@scope/chat@a"), { app: "@scope/chat", addresses: ["wss://a"] });
+});
+
+test("an @ in the path of a fallback address separates nothing", () => {
+  const addresses = ["a:1", "wss://b/users/ann@mail.test?token=7"];
+  assert.deepEqual(parseTarget(`hub@${addresses}`), { app: "hub", addresses });
+  assert.deepEqual(parseTarget(`${addresses}`), { addresses });
 });
 
 test("an HTTP URL stands for that of its WebSocket", () => {

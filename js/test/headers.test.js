@@ -18,7 +18,8 @@ for (const forever of [false, true]) {
     const address = await server.listen(await reservedAddress());
     const link = await made(NApp, "client").connect(`server@${address}`, { forever });
     const expected = { trace: "7" };
-    for (const headers of [new Headers(expected), new Map(Object.entries(expected))]) {
+    const withGetter = Object.assign(Object.create({ get() {} }), expected);
+    for (const headers of [new Headers(expected), new Map(Object.entries(expected)), withGetter]) {
       assert.deepEqual(await link.request("call", {}, { headers }), expected);
       assert.deepEqual(await link.run("job", {}, { headers }).response(), expected);
       assert.deepEqual(await collect(link.stream("download", {}, { headers })), [expected]);

@@ -55,7 +55,7 @@ export function checkExtendedFields(what, given, released, added) {
  * @param {any} headers Anything else is returned as it is.
  */
 export function plainHeaders(headers) {
-  return typeof headers?.get === "function" ? Object.fromEntries(headers) : headers;
+  return typeof headers?.get === "function" && Symbol.iterator in headers ? Object.fromEntries(headers) : headers;
 }
 
 /**

@@ -58,8 +58,9 @@ export function parseTarget(target) {
 function mayBeHostAndPath(scheme, text) {
   if (!text.includes("/") || !/^(ws|http)/i.test(scheme)) return false;
   // Released programs may write `wss://worker/7@HOST`.
-  const [first] = text.split("/");
-  return /^http/i.test(scheme) || /[.:@]|^localhost$/i.test(first) || text.endsWith("/");
+  const [first, second, ...more] = text.split("/");
+  const isLikeHost = /[.:]|.@|^localhost$/i.test(first);
+  return /^http/i.test(scheme) || isLikeHost || second === "" || more.length > 0;
 }
 
 /**
@@ -70,7 +71,8 @@ function mayBeHostAndPath(scheme, text) {
 function findSeparator(target) {
   const url = target.search(/(ws|http)s?:\/\/|(^|@)\s*\.{0,2}\//i);
   const query = url < 0 ? -1 : target.indexOf("?", url);
-  const head = query < 0 ? target : target.slice(0, query);
+  // The app comes before any fallback address.
+  const [head] = (query < 0 ? target : target.slice(0, query)).split(/,\s*(?:ws|http)s?:\/\//i);
   const beforeScheme = head.search(/@\s*(tcp|tls|wss?|https?):\/\//i);
   if (beforeScheme >= 0) return beforeScheme;
   // An app id may start like a path, so a `HOST:PORT` behind it decides.
