@@ -92,7 +92,12 @@ impl Driver {
         backoff.next_delay(self.lock().endpoint.max_redial_delay())
     }
 
-    /// Tells a backoff that the connection on which `app` came online at `since` has ended.
+    /// Returns whether an app is online on a connection of its own.
+    pub(super) fn is_connected(&self, app: &AppId) -> bool {
+        self.lock().node().here(app).is_some()
+    }
+
+    /// Updates a backoff after the end of a connection to `app` that began at `since`.
     pub(super) fn note_end(&self, backoff: &mut Backoff, app: &AppId, since: Instant) {
         let has_departed = self.lock().node().has_departed(app);
         backoff.handle_end(now().saturating_duration_since(since), has_departed);
@@ -256,7 +261,7 @@ impl Redial {
         let mut network_changed = driver.network.notified();
         loop {
             let since = now();
-            while self.is_online(&driver) {
+            while driver.is_connected(&self.app) {
                 link_changed.notified().await;
             }
             driver.note_end(&mut self.backoff, &self.app, since);
@@ -268,7 +273,9 @@ impl Redial {
                     spread(&mut self.target, random());
                 }
                 network_changed = driver.network.notified();
-                if Box::pin(self.redial(&driver, &link_changed)).await || self.is_online(&driver) {
+                if Box::pin(self.redial(&driver, &link_changed)).await
+                    || driver.is_connected(&self.app)
+                {
                     break;
                 }
             }
@@ -296,10 +303,6 @@ impl Redial {
             driver.reauthenticated_since(self.reauthentications).await;
         }
         false
-    }
-
-    fn is_online(&self, driver: &Driver) -> bool {
-        driver.lock().node().here(&self.app).is_some()
     }
 
     fn give_up(&self, driver: &Arc<Driver>, link_changed: &Arc<Notify>) {

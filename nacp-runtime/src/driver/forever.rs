@@ -258,7 +258,7 @@ impl Task {
 
     fn is_online(&self) -> bool {
         let app = self.forever.app.get();
-        app.is_some_and(|app| self.driver.lock().node().here(app).is_some())
+        app.is_some_and(|app| self.driver.is_connected(app))
     }
 
     async fn wait_until(&self, condition: fn(&Self) -> bool) {
