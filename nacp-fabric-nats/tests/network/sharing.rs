@@ -92,7 +92,8 @@ async fn without_nats_apps_of_one_gateway_go_on_and_the_others_when_it_is_back()
     );
     let waiting = tokio::spawn(a.request::<u32>("far", "echo", &3).into_future());
     let change = within("the end of the lease", members.next()).await;
-    assert!(change.is_some_and(|change| change.app.as_str() == "far" && change.member.is_none()));
+    let change = change.ok_or("the app has terminated")?;
+    assert_eq!((change.app.as_str(), change.member), ("far", None));
     assert!(!waiting.is_finished());
     server.restart();
     assert_eq!(within("far again", waiting).await??, 3);

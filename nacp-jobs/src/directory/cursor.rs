@@ -11,6 +11,8 @@ use super::{Directory, Member};
 const BATCH: usize = 512;
 
 /// An app has become reachable or unreachable, or its declaration has changed.
+///
+/// The entry can equal the previous one, for example after a quick reconnect, or when a gateway lists its members again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberChange {

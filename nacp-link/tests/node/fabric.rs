@@ -1,6 +1,6 @@
 //! Gateways that share their apps (specification, section 9).
 
-use nacp_link::LinkState;
+use nacp_link::{Event, LinkState};
 use nacp_test_support::link::{Serve, Stop, World, app, ms, quiet, secs};
 
 /// Two gateways, and `a` and `b`, each at one of them: their wires.
@@ -14,6 +14,23 @@ fn start() -> (World, usize, usize) {
 
 fn is_member(world: &World, site: usize, name: &str) -> bool {
     world.sites[site].node.member(&app(name)).is_some()
+}
+
+/// The apps whose changes at other gateways a site has reported, in order.
+fn reported_changes(world: &World, site: usize) -> Vec<&str> {
+    let events = world.sites[site].events.iter();
+    let changes = events.filter_map(|(_, event)| match event {
+        Event::Elsewhere(app) => Some(app.as_str()),
+        _ => None,
+    });
+    changes.collect()
+}
+
+/// Has a gateway request the full member lists of the others.
+fn join(world: &mut World, site: usize) {
+    let now = world.now();
+    world.node(site).handle_joined(now);
+    world.run();
 }
 
 #[test]
@@ -181,8 +198,164 @@ fn a_gateway_that_joins_late_knows_at_once_who_is_there() {
     world.run();
     world.cut_off.clear();
     assert!(!is_member(&world, 2, "c"));
+    join(&mut world, 2);
+    assert!(is_member(&world, 2, "c"));
+}
+
+#[test]
+fn a_list_of_known_members_reports_no_change() {
+    let (mut world, ..) = start();
+    world.foreign(3, "c");
+    world.advance(ms(50));
+    assert_eq!(reported_changes(&world, 2), ["b", "c"]);
+    join(&mut world, 2);
+    assert_eq!(reported_changes(&world, 2), ["b", "c"]);
+}
+
+#[test]
+fn a_late_list_does_not_undo_later_changes() {
+    let (mut world, ..) = start();
+    let leaving = world.native(3, "c");
+    world.advance(ms(50));
+    join(&mut world, 2);
+    leaving.hang_up(&mut world);
+    world.native(3, "d");
+    world.advance(ms(50));
+    for index in 0..world.gossip.len() {
+        world.deliver_late([index]);
+        let members = ["b", "c", "d"].map(|name| is_member(&world, 2, name));
+        assert_eq!(members, [true, false, true], "after message {index}");
+    }
+    assert_eq!(reported_changes(&world, 2), ["b", "c", "c", "d"]);
+}
+
+#[test]
+fn a_late_response_to_a_probe_does_not_remove_an_app_that_has_returned() {
+    let (mut world, ..) = start();
+    let first = world.native(3, "c");
+    world.advance(ms(50));
+    world.cut_off.insert(2);
+    first.hang_up(&mut world);
+    world.advance(ms(50));
+    world.cut_off.clear();
+    let before_probe = world.gossip.len();
+    let mut second = world.hand(2, "c");
+    second.restart();
+    second.register(&mut world);
+    world.run();
+    assert!(second.registered(&world).is_some(), "the name is free");
+    let probing = before_probe..world.gossip.len();
+
+    second.hang_up(&mut world);
+    world.advance(ms(50));
+    world.native(3, "c");
+    world.advance(ms(50));
+    for index in probing {
+        world.deliver_late([index]);
+        assert!(is_member(&world, 2, "c"), "after message {index}");
+    }
+
+    // The request that the response has caused does not hold up the next one.
+    world.cut_off.insert(2);
+    world.native(3, "d");
+    world.advance(ms(50));
+    world.cut_off.clear();
+    world.native(3, "e");
+    world.run();
+    assert!(is_member(&world, 2, "d") && is_member(&world, 2, "e"));
+}
+
+#[test]
+fn an_instance_at_two_gateways_yields_at_both_after_a_partition() {
+    let gateway = || quiet("g").is_gateway(true).has_fabric(true);
+    let mut world = World::with([gateway(), gateway(), gateway()]);
+    let mut sites = [0, 1, 2];
+    sites.sort_by_key(|site| world.sites[*site].node.instance().0);
+    world.cut_off.extend(sites);
+    let mut hands = sites.map(|site| world.hand(site, "c"));
+    hands[0].restart();
+    for hand in &hands {
+        hand.come(&mut world);
+        world.advance(ms(50));
+    }
+    world.cut_off.clear();
+    // Each of the two learns of the rival first, and then of its own instance elsewhere.
+    world.deliver_late(0..world.gossip.len());
+    for hand in hands.iter().rev() {
+        hand.answer_heartbeat(&mut world);
+    }
+    // The first departure has the remaining holder probed again.
+    world.advance(ms(50));
+    hands[0].answer_heartbeat(&mut world);
+    world.advance(secs(5));
+    let is_online = sites.map(|site| world.state(site, "c") == Some(LinkState::Online));
+    assert_eq!(is_online, [true, false, false]);
+}
+
+#[test]
+fn a_reconnect_that_leaves_its_entry_equal_has_the_connection_here_checked() {
+    let (mut world, ..) = start();
+    let there = world.native(3, "c");
+    world.advance(ms(50));
+    world.cut_off.insert(2);
+    there.hang_up(&mut world);
+    // It never answers here again, and returns to the other gateway.
+    world.native(2, "c");
+    world.native(3, "c");
+    world.advance(ms(50));
+    world.cut_off.clear();
+    join(&mut world, 2);
+    world.advance(ms(2100));
+    assert_eq!(world.state(2, "c"), Some(LinkState::Offline));
+}
+
+#[test]
+fn after_an_unanswered_probe_only_a_current_list_restores_the_app() {
+    let (mut world, ..) = start();
+    world.advance(ms(50));
+    join(&mut world, 2);
+    world.native(3, "c");
+    world.advance_to(ms(1100));
+    let earlier = 0..world.gossip.len();
+    world.cut_off.insert(2);
+    let claimant = world.hand(2, "b");
+    claimant.register(&mut world);
+    world.advance_to(ms(4200));
+    assert!(claimant.registered(&world).is_some());
+    claimant.hang_up(&mut world);
+    world.cut_off.clear();
+    for index in earlier {
+        world.deliver_late([index]);
+        assert!(is_member(&world, 2, "c"), "after message {index}");
+    }
+    world.advance_to(secs(6));
+    assert!(is_member(&world, 2, "b") && is_member(&world, 2, "c"));
+}
+
+#[test]
+fn late_pages_do_not_disturb_a_list_of_several_pages() {
+    let (mut world, ..) = start();
+    let names: Vec<_> = (0..600).map(|n| format!("app-{n}")).collect();
+    for (n, name) in names.iter().enumerate() {
+        world.native(3, name).ack_all(&mut world, true);
+        if n % 40 == 0 {
+            world.advance(ms(20));
+        }
+    }
+    world.advance(ms(20));
+    let broadcasts = 0..world.gossip.len();
+    world.cut_off.insert(2);
+    world.native(3, "last");
+    world.advance(ms(20));
+    world.cut_off.clear();
+
+    // The copies arrive between the first page and the second.
+    let first_page = world.gossip.len() + 1;
     let now = world.now();
     world.node(2).handle_joined(now);
-    world.run();
-    assert!(is_member(&world, 2, "c"));
+    world.run_until_published(first_page);
+    world.deliver_late(broadcasts.chain([first_page]));
+    let known = format!("b {}", names.join(" "));
+    let reported = reported_changes(&world, 2).join(" ");
+    assert_eq!(reported, format!("{known} {known} last"));
 }

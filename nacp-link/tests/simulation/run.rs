@@ -36,6 +36,8 @@ enum Due {
     Open(Host, Host),
     /// A handler sends an item, or answers if none is left.
     Work(Work),
+    /// The fabric repeats the gateways' control messages from this one on, the latest first.
+    Repeat(usize),
     Neighbour,
 }
 
@@ -377,7 +379,17 @@ impl Run {
 
     fn happen(&mut self, due: Due) {
         match due {
-            Due::Step(index) => self.step(self.plan.steps[index].1),
+            Due::Step(index) => {
+                if self.plan.has_fabric {
+                    let first = self.world.gossip.len();
+                    self.after(self.random(index, 3_000), Due::Repeat(first));
+                }
+                self.step(self.plan.steps[index].1);
+            }
+            Due::Repeat(first) => {
+                let since = first..self.world.gossip.len();
+                self.world.deliver_late(since.rev());
+            }
             Due::Boot(host) => {
                 let config = self.plan.hosts[host].clone();
                 // No start of a process is like another.

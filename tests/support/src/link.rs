@@ -17,11 +17,11 @@ mod wire;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use nacp_link::{Config, Interest, Node, Token};
-use nacp_proto::{AppId, Instance, MessageId};
+use nacp_proto::{AppId, MessageId};
 
 pub use crate::dice::Dice;
+pub use fabric::Carried;
 pub use hand::{Hand, ack};
 pub use site::{Serve, Site};
 pub use text::{app, id, payload, text_of};
@@ -47,8 +47,10 @@ pub struct World {
     pub wires: Vec<Wire>,
     /// Wires that somebody still holds an end of.
     open: Vec<usize>,
-    /// What gateways have given to the fabric, and who has.
-    carried: VecDeque<(usize, Option<Instance>, Bytes)>,
+    /// What the fabric has yet to deliver.
+    carried: VecDeque<Carried>,
+    /// Every control message that a gateway has given to the fabric, including those that it lost.
+    pub gossip: Vec<Carried>,
     /// Gateways whose messages the fabric loses, in both directions.
     pub cut_off: HashSet<usize>,
     /// What crossed a wire, in the order in which it left its node.
@@ -96,6 +98,7 @@ impl World {
             wires: Vec::new(),
             open: Vec::new(),
             carried: VecDeque::new(),
+            gossip: Vec::new(),
             cut_off: HashSet::new(),
             log: Vec::new(),
             is_logged: true,

@@ -68,6 +68,18 @@ pub(crate) struct Page {
     lines: Vec<Entry>,
 }
 
+impl Page {
+    /// Whether it is newer than what a reader at `seen` has applied.
+    fn is_newer_than(&self, seen: Seen) -> bool {
+        if self.is_anew {
+            // The first page of a full list may end before the reader's cursor, so its age decides.
+            return self.began > seen.up_to.max(seen.began);
+        }
+        // A broadcast from before a list must not pass for that list's last page.
+        self.up_to > seen.up_to && (self.has_more || self.up_to >= seen.began)
+    }
+}
+
 /// An app's membership; `None` if it has left.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
@@ -95,6 +107,26 @@ struct Remote {
     apps: HashMap<AppId, Member>,
     /// During a full resynchronisation, the apps that it has not listed yet.
     unnamed: BTreeSet<AppId>,
+}
+
+impl Remote {
+    /// Returns the cursor from which to request its changes, unless a recent request is unanswered.
+    fn request_changes(&mut self, now: Instant) -> Option<Seen> {
+        if self.asked.is_some_and(|at| now < at + BEAT) {
+            return None;
+        }
+        self.asked = Some(now);
+        Some(self.seen)
+    }
+
+    /// Makes its next heartbeat trigger a full resynchronisation, by a list that is at least as recent as what is known.
+    fn resynchronise(&mut self) {
+        let known = self.seen.up_to.max(self.seen.began);
+        self.seen = Seen {
+            up_to: 0,
+            began: known.saturating_sub(1),
+        };
+    }
 }
 
 /// The connections that wait for another gateway to probe the holder of their id.
@@ -286,15 +318,15 @@ impl Fabric {
         let lease = Duration::from_millis(page.every.into()).saturating_mul(MISSED);
         other.lease = now.checked_add(lease.min(LONGEST_LEASE));
         let mut read = Read::default();
-        if page.up_to < other.seen.up_to && !page.is_anew {
+        if !page.is_newer_than(other.seen) {
+            if page.up_to == other.seen.up_to {
+                // Nothing was missing.
+                other.asked = None;
+            }
             return read;
         }
         if page.from > other.seen.up_to && !page.is_anew {
-            let is_asked = other.asked.is_some_and(|at| now < at + BEAT);
-            if !is_asked {
-                other.asked = Some(now);
-                read.missed = Some(other.seen);
-            }
+            read.missed = other.request_changes(now);
             return read;
         }
         other.asked = None;
@@ -315,6 +347,7 @@ impl Fabric {
                 }
                 None => drop(other.apps.remove(&app)),
             }
+            // Even an entry that equals the known one can stand for a reconnect or a new schema.
             read.changed.push(app);
         }
         if !page.has_more {
@@ -329,12 +362,21 @@ impl Fabric {
         read
     }
 
-    /// Removes an app that a gateway no longer has.
-    pub(crate) fn forget(&mut self, by: Instance, app: &AppId, until: Option<Instant>) {
-        if let Some(other) = self.others.get_mut(&by) {
-            other.apps.remove(app);
+    /// Handles a gateway's response that it no longer has an app. Returns the cursor from which to request its changes.
+    ///
+    /// The response has no number, so the app may have returned since. Only a page removes it.
+    pub(crate) fn handle_absent(
+        &mut self,
+        by: Instance,
+        app: &AppId,
+        now: Instant,
+    ) -> Option<Seen> {
+        let other = self.others.get_mut(&by)?;
+        if other.apps.contains_key(app) {
+            other.request_changes(now)
+        } else {
+            None
         }
-        self.relocate(app, until);
     }
 
     /// Moves an app to another of its gateways if it has left the recorded one.
@@ -368,7 +410,7 @@ impl Fabric {
             let is_there = other.lease.is_none_or(|end| now < end);
             if !is_there {
                 let apps = other.apps.len();
-tracing::warn!(target: "nacp_link::fabric", ?gateway, apps, "lost contact with a gateway");
+                tracing::warn!(target: "nacp_link::fabric", ?gateway, apps, "lost contact with a gateway");
                 gone.extend(std::mem::take(&mut other.apps).into_keys());
             }
             is_there
@@ -401,13 +443,13 @@ tracing::warn!(target: "nacp_link::fabric", ?gateway, apps, "lost contact with a
         let is_over = |claim: &Claim| claim.until.is_some_and(|end| end <= now);
         let silent = sorted_ids(&self.claims, |_, claim| is_over(claim));
         for app in &silent {
-            if let Some(gateway) = self.places.get(app).copied() {
-                self.forget(gateway, app, until);
-                if let Some(other) = self.others.get_mut(&gateway) {
-                    // Its next heartbeat triggers a full resynchronisation, since the app may still be there.
-                    other.seen = Seen::default();
-                }
+            let gateway = self.places.get(app);
+            if let Some(other) = gateway.and_then(|gateway| self.others.get_mut(gateway)) {
+                other.apps.remove(app);
+                // The app may still be there.
+                other.resynchronise();
             }
+            self.relocate(app, until);
         }
         silent
     }

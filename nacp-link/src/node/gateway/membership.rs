@@ -192,8 +192,9 @@ impl Node {
                 }
             }
             Control::Probed { app, .. } => {
-                fabric.forget(by, &app, until);
-                self.remote_members_changed(vec![app]);
+                if let Some(seen) = fabric.handle_absent(by, &app, now) {
+                    self.send_to_fabric(Some(by), Control::Missed(seen));
+                }
             }
         }
     }

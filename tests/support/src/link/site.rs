@@ -276,9 +276,7 @@ impl World {
                 self.sites[site].closes.push((at, wire, how));
                 self.close(wire, end, how);
             }
-            Transmit::Carry { to, encoded } => {
-                self.carried.push_back((site, to, encoded.to_bytes()));
-            }
+            Transmit::Carry { to, encoded } => self.publish(site, to, encoded.to_bytes()),
             other => panic!("unknown transmit {other:?}"),
         }
     }
