@@ -26,6 +26,14 @@ fn reported_changes(world: &World, site: usize) -> Vec<&str> {
     changes.collect()
 }
 
+/// Makes changes whose broadcasts do not reach a gateway.
+fn unheard_by(world: &mut World, site: usize, change: impl FnOnce(&mut World)) {
+    world.cut_off.insert(site);
+    change(world);
+    world.advance(ms(50));
+    world.cut_off.clear();
+}
+
 /// Has a gateway request the full member lists of the others.
 fn join(world: &mut World, site: usize) {
     let now = world.now();
@@ -234,10 +242,7 @@ fn a_late_response_to_a_probe_does_not_remove_an_app_that_has_returned() {
     let (mut world, ..) = start();
     let first = world.native(3, "c");
     world.advance(ms(50));
-    world.cut_off.insert(2);
-    first.hang_up(&mut world);
-    world.advance(ms(50));
-    world.cut_off.clear();
+    unheard_by(&mut world, 2, |world| first.hang_up(world));
     let before_probe = world.gossip.len();
     let mut second = world.hand(2, "c");
     second.restart();
@@ -256,10 +261,9 @@ fn a_late_response_to_a_probe_does_not_remove_an_app_that_has_returned() {
     }
 
     // The request that the response has caused does not hold up the next one.
-    world.cut_off.insert(2);
-    world.native(3, "d");
-    world.advance(ms(50));
-    world.cut_off.clear();
+    unheard_by(&mut world, 2, |world| {
+        world.native(3, "d");
+    });
     world.native(3, "e");
     world.run();
     assert!(is_member(&world, 2, "d") && is_member(&world, 2, "e"));
@@ -297,13 +301,12 @@ fn a_reconnect_that_leaves_its_entry_equal_has_the_connection_here_checked() {
     let (mut world, ..) = start();
     let there = world.native(3, "c");
     world.advance(ms(50));
-    world.cut_off.insert(2);
-    there.hang_up(&mut world);
-    // It never answers here again, and returns to the other gateway.
-    world.native(2, "c");
-    world.native(3, "c");
-    world.advance(ms(50));
-    world.cut_off.clear();
+    unheard_by(&mut world, 2, |world| {
+        there.hang_up(world);
+        // It never answers here again, and returns to the other gateway.
+        world.native(2, "c");
+        world.native(3, "c");
+    });
     join(&mut world, 2);
     world.advance(ms(2100));
     assert_eq!(world.state(2, "c"), Some(LinkState::Offline));
@@ -344,10 +347,9 @@ fn late_pages_do_not_disturb_a_list_of_several_pages() {
     }
     world.advance(ms(20));
     let broadcasts = 0..world.gossip.len();
-    world.cut_off.insert(2);
-    world.native(3, "last");
-    world.advance(ms(20));
-    world.cut_off.clear();
+    unheard_by(&mut world, 2, |world| {
+        world.native(3, "last");
+    });
 
     // The copies arrive between the first page and the second.
     let first_page = world.gossip.len() + 1;

@@ -68,12 +68,17 @@ pub(crate) struct Page {
     lines: Vec<Entry>,
 }
 
+/// Returns the number of the latest change that a reader has heard of. Within a list, that is beyond its cursor.
+fn latest_known(seen: Seen) -> u64 {
+    seen.up_to.max(seen.began)
+}
+
 impl Page {
     /// Whether it is newer than what a reader at `seen` has applied.
     fn is_newer_than(&self, seen: Seen) -> bool {
         if self.is_anew {
             // The first page of a full list may end before the reader's cursor, so its age decides.
-            return self.began > seen.up_to.max(seen.began);
+            return self.began > latest_known(seen);
         }
         // A broadcast from before a list must not pass for that list's last page.
         self.up_to > seen.up_to && (self.has_more || self.up_to >= seen.began)
@@ -121,10 +126,9 @@ impl Remote {
 
     /// Makes its next heartbeat trigger a full resynchronisation, by a list that is at least as recent as what is known.
     fn resynchronise(&mut self) {
-        let known = self.seen.up_to.max(self.seen.began);
         self.seen = Seen {
             up_to: 0,
-            began: known.saturating_sub(1),
+            began: latest_known(self.seen).saturating_sub(1),
         };
     }
 }
@@ -364,7 +368,7 @@ impl Fabric {
 
     /// Handles a gateway's response that it no longer has an app. Returns the cursor from which to request its changes.
     ///
-    /// The response has no number, so the app may have returned since. Only a page removes it.
+    /// The response has no number, so it does not remove the app, which may have returned since.
     pub(crate) fn handle_absent(
         &mut self,
         by: Instance,
