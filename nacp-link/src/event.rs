@@ -207,6 +207,11 @@ pub struct Authorize {
     pub info: PeerInfo,
     /// Its credential.
     pub auth: Option<Payload>,
+    /// Whether the connection carries one HTTP request, whose app id says nothing about its client.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub is_visit: bool,
 }
 
 /// A policy's decision.

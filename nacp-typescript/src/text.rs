@@ -25,13 +25,18 @@ impl Namespace {
         if !is_identifier(&base) {
             base.insert(0, '_');
         }
-        let (mut name, mut number) = (base.clone(), 1);
-        while !self.0.insert(name.clone()) {
-            number += 1;
-            name = format!("{base}{number}");
-        }
-        name
+        claim_numbered(&mut self.0, &base)
     }
+}
+
+/// Takes the first free name of `base`, `base2`, `base3` and so on.
+pub(crate) fn claim_numbered(taken: &mut BTreeSet<String>, base: &str) -> String {
+    let (mut name, mut number) = (base.to_owned(), 1);
+    while !taken.insert(name.clone()) {
+        number += 1;
+        name = format!("{base}{number}");
+    }
+    name
 }
 
 /// Which other characters are valid depends on the compiler's version of Unicode.

@@ -13,8 +13,7 @@ use axum::http::{StatusCode, header::EXPECT};
 use axum::response::Response;
 use axum::routing::any;
 use futures_util::TryStreamExt as _;
-use nacp_jobs::http::{Plan, Problem, Reply};
-use nacp_proto::{Headers, Payload};
+use nacp_jobs::http::{Plan, Problem};
 use nacp_runtime::Visit;
 
 use super::{Route, RouteError, remote_of, restore_uri};
@@ -89,31 +88,17 @@ async fn serve(
     let mut visit = route.app.driver().visit(describe).await?;
 
     let reply = match visit.plan(head.name, head.verb) {
-        Ok(plan) => follow(&mut visit, plan, body, head.headers).await,
+        Ok(Plan::Send(errand)) => {
+            let announced = HttpBody::size_hint(body).lower();
+            let broken = |why| Problem::malformed(format!("cannot read the body: {why}"));
+            let body = body.map_err(broken);
+            visit.send(errand, head.headers, announced, body).await
+        }
+        Ok(Plan::Reply(reply)) => Ok(reply),
         Err(problem) => Err(problem),
     };
     Ok(match reply {
         Ok(reply) => response::of_reply(reply, head.location, visit),
         Err(problem) => response::of_problem(problem, Some(visit)),
     })
-}
-
-async fn follow(
-    visit: &mut Visit,
-    plan: Plan,
-    body: &mut BodyDataStream,
-    headers: Headers,
-) -> Result<Reply, Problem> {
-    let errand = match plan {
-        Plan::Reply(reply) => return Ok(reply),
-        Plan::Send(errand) => errand,
-    };
-    let mut argument = Payload::empty();
-    if errand.has_argument() {
-        let announced = HttpBody::size_hint(body).lower();
-        let broken = |why| Problem::malformed(format!("cannot read the body: {why}"));
-        let body = body.map_err(broken);
-        argument = visit.read_argument(announced, body).await?;
-    }
-    visit.send(errand, argument, headers).await
 }

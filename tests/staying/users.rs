@@ -47,6 +47,7 @@ async fn settle() {
 fn admit(applicant: &Applicant) -> Admission {
     let name: String = match &applicant.auth {
         Some(credential) => credential.decode().unwrap(),
+        None if let Some(name) = applicant.headers.get("authorization") => name.to_owned(),
         None => applicant.app.as_str().split('/').take(1).collect(),
     };
     match name.as_str() {

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use nacp_link::{Answer, Tell};
 use nacp_proto::{
-    AppId, AppIdError, Body, Form, Headers, Instance, LinkId, MAX_HEADERS, Message, MessageId,
-    Native, Outcome, Payload, PeerInfo, Register, RequestKind, RequestOptions, Response, Text,
-    Version, headers_len,
+    AppId, AppIdError, Body, Charge, Form, Headers, Instance, LinkId, MAX_HEADERS, Message,
+    MessageId, Native, Outcome, Payload, PeerInfo, Register, RequestKind, RequestOptions, Response,
+    Text, Version, headers_len,
 };
 
 use super::{Action, Errand, Problem, Reply};
@@ -80,7 +80,7 @@ impl Visitor {
         self.outgoing.pop_front()
     }
 
-    /// Queues the request.
+    /// Queues the request, which holds the `charge` for its argument until it is sent.
     ///
     /// # Errors
     ///
@@ -89,6 +89,7 @@ impl Visitor {
         &mut self,
         Errand { name, action }: Errand,
         argument: Payload,
+        charge: Charge,
         mut headers: Headers,
     ) -> Result<(), Problem> {
         headers.extend(Form::Readable.to_headers());
@@ -135,7 +136,7 @@ impl Visitor {
         let id = self.send(Body::Request {
             kind,
             target: Some(target),
-            payload,
+            payload: payload.with_guard(charge),
             options: Some(Box::new(RequestOptions {
                 key,
                 headers,

@@ -1,7 +1,7 @@
 //! Deterministic simulation of callers, workers, dispatchers and gateways.
 //!
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
-//! checks the resulting [`history`]. [`streams`] has a world of its own.
+//! checks the resulting [`history`]. [`streams`] and `visits` have worlds of their own.
 //!
 //! [`nacp_test_support::seeds`] chooses the seeds. A replay shrinks its scenario if that fails, and prints the history.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -22,6 +22,8 @@ mod rng;
 mod scenario;
 mod stored;
 mod streams;
+#[cfg(feature = "http")]
+mod visits;
 mod world;
 
 use nacp_test_support::seeds::{Sweep, replayed_seed, rule, violation_of};

@@ -48,13 +48,13 @@ impl SharedPort {
             return Err(TransportError::Io(foreign_origin(origin)));
         }
         // A policy finds the host in one place, whichever version of HTTP the client speaks.
-        let mut headers = request.headers().clone();
-        if let Some(host) = host_of(request).and_then(|host| host.parse().ok()) {
-            headers.insert("host", host);
-        }
+        let host = host_of(request).map(|host| ("host", host.as_bytes()));
+        let others = request.headers().iter();
+        let others = others.map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let others = others.filter(|(name, _)| host.is_none() || *name != "host");
         Ok(Upgrade {
             proof,
-            headers: headers.iter().collect(),
+            headers: others.chain(host).collect(),
             options: self.options.clone(),
         })
     }

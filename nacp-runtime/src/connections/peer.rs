@@ -29,8 +29,6 @@ pub(crate) struct Identity {
     pub(crate) proof: Proof,
     pub(crate) headers: HttpHeaders,
     pub(crate) is_proven: bool,
-    /// Whether it carries one HTTP request, whose app id says nothing about its client.
-    pub(crate) is_visitor: bool,
     pub(crate) validity: Validity,
     /// What the policy was asked, so that it can be asked again.
     pub(crate) register: Option<Box<Authorize>>,

@@ -133,11 +133,11 @@ pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Optio
     }
     let driver = Arc::clone(owner);
     owner.spawn(async move {
-        let (id, peer, is_visitor) = (authorize.id, authorize.peer, identity.is_visitor);
+        let (id, peer, is_visit) = (authorize.id, authorize.peer, authorize.is_visit);
         let applicant = Applicant::new(authorize, identity);
         // The CA may have been replaced since the TLS handshake.
         let admission = if validity.holds() {
-            judge(&driver, &applicant, peer, id, is_visitor).await
+            judge(&driver, &applicant, peer, id, is_visit).await
         } else {
             Admission::refuse()
         };
@@ -185,7 +185,7 @@ async fn judge(
     applicant: &Applicant,
     peer: PeerId,
     id: AuthorizeId,
-    is_visitor: bool,
+    is_visit: bool,
 ) -> Admission {
     let source = source_of(applicant.remote.as_deref(), &applicant.proof);
     let door = driver.refusals.door(source);
@@ -195,12 +195,10 @@ async fn judge(
         return decision.unwrap_or_else(|failure| report(&door, applicant, failure));
     }
     // A script that repeats a revoked token has a new id each time, and must not use up its source's exemptions or log lines.
-    let (client, claim) = match is_visitor {
-        true => ("http/*", door.claim(applicant.guess(), applicant.guess())),
-        false => (
-            applicant.app.as_str(),
-            door.claim(applicant.app.as_str(), applicant.guess()),
-        ),
+    let (app, guess) = (applicant.app.as_str(), applicant.guess());
+    let (client, claim) = match is_visit {
+        true => ("http/*", door.claim(&guess, &guess)),
+        false => (app, door.claim(app, &guess)),
     };
     let Some(entry) = door.enter(claim).await else {
         return Verdict::Later.into();

@@ -62,7 +62,6 @@ impl Driver {
             proof,
             headers,
             is_proven,
-            is_visitor: false,
             validity,
             register: None,
         };

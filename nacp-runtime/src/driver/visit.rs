@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use nacp_jobs::http::{Errand, Plan, Problem, Reply, Verb, Visitor, json};
-use nacp_link::{Origin, PeerId};
+use nacp_link::Origin;
 use nacp_net::Channel;
 use nacp_proto::{Account, Charge, Headers, Lane, Payload, RequestKind, Text};
 use nacp_transport_tcp::{Connection, Options, Receiver, Sender};
@@ -16,7 +16,7 @@ use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::{Driver, State};
+use super::Driver;
 
 /// The bytes that the link's pipe holds, and those of a response that are handed to the HTTP server at once.
 const CHUNK: usize = 64 << 10;
@@ -80,7 +80,7 @@ impl Driver {
         tokio::spawn(writer.run(|_| {}));
         let (channel, source) = self.amend(describe(far));
         let peer = self.attach(channel, Origin::Accepted(source), Weak::new());
-        self.lock().set_visitor(peer);
+        self.lock().node().set_visitor(peer);
 
         let mut visit = Visit {
             driver: Arc::clone(self),
@@ -103,15 +103,6 @@ impl Driver {
     }
 }
 
-impl State {
-    fn set_visitor(&mut self, peer: PeerId) {
-        self.node().set_visitor(peer);
-        if let Some(identity) = self.connections.identity(peer) {
-            identity.is_visitor = true;
-        }
-    }
-}
-
 impl Visit {
     /// Decides how to serve the request, before its body is read.
     pub fn plan(&self, name: Text, verb: Verb) -> Result<Plan, Problem> {
@@ -131,15 +122,33 @@ impl Visit {
         Ok(plan)
     }
 
-    /// Buffers a body of at least `announced` bytes within the link's limits, and converts it into the argument.
-    pub async fn read_argument(
+    /// Sends the request, and waits for its response. If it has an argument, that is the `body`, of at least `announced` bytes.
+    pub async fn send(
         &mut self,
+        errand: Errand,
+        headers: Headers,
+        announced: u64,
+        body: impl Stream<Item = Result<Bytes, Problem>>,
+    ) -> Result<Reply, Problem> {
+        let mut charge = self.account.charge(0);
+        let argument = match errand.has_argument() {
+            true => self.read_argument(&mut charge, announced, body).await?,
+            false => Payload::empty(),
+        };
+        self.visitor.request(errand, argument, charge, headers)?;
+        self.transmit()?;
+        self.outcome().await
+    }
+
+    /// Buffers a body within the link's limits, and converts it into the argument.
+    async fn read_argument(
+        &mut self,
+        charge: &mut Charge,
         announced: u64,
         body: impl Stream<Item = Result<Bytes, Problem>>,
     ) -> Result<Payload, Problem> {
         let (mut body, mut bytes) = (pin!(body), Vec::new());
-        let mut charge = self.account.charge(0);
-        self.check_room(&charge, announced)?;
+        self.check_room(charge, announced)?;
         loop {
             let next = timeout(self.patience, body.next());
             let chunk = tokio::select! {
@@ -150,13 +159,13 @@ impl Visit {
                 break;
             };
             let total = (bytes.len() + chunk.len()) as u64;
-            self.check_room(&charge, total)?;
+            self.check_room(charge, total)?;
             charge.resize(total);
             bytes.extend_from_slice(&chunk);
         }
         let argument = json::read(&bytes)?;
         charge.resize(argument.len() as u64);
-        Ok(argument.with_guard(charge))
+        Ok(argument)
     }
 
     /// Fails if a body may not grow from what is charged to `total` bytes.
@@ -176,18 +185,6 @@ impl Visit {
         let (app, uncharged) = (self.visitor.app(), total - charged);
         let shortage = self.driver.lock().node().memory_shortage(app, uncharged);
         shortage.map_or(Ok(()), |why| Err(Problem::unavailable(why)))
-    }
-
-    /// Sends the request, and waits for its response.
-    pub async fn send(
-        &mut self,
-        errand: Errand,
-        argument: Payload,
-        headers: Headers,
-    ) -> Result<Reply, Problem> {
-        self.visitor.request(errand, argument, headers)?;
-        self.transmit()?;
-        self.outcome().await
     }
 
     /// Returns the pieces of a response's body, which stays charged to the link until the client has read it. The stream fails if

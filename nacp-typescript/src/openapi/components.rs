@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::schema::{Bytes, Direction, decode_name};
 use crate::service::{Shape, Source};
+use crate::text::claim_numbered;
 
 const SCHEMAS: &str = "#/components/schemas/";
 const PROBLEM: &str = "Problem";
@@ -128,14 +129,7 @@ fn names(used: &BTreeMap<String, Value>) -> BTreeMap<String, String> {
 /// Returns a free name with only the characters that OpenAPI allows.
 pub(super) fn claim(taken: &mut BTreeSet<String>, wanted: &str) -> String {
     let plain = wanted.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-    let mut name = plain.clone();
-    for number in 2.. {
-        if taken.insert(name.clone()) {
-            break;
-        }
-        name = format!("{plain}{number}");
-    }
-    name
+    claim_numbered(taken, &plain)
 }
 
 /// Returns the inputs that have another form as outputs, or that contain such a type.
