@@ -335,6 +335,17 @@ impl Payload {
         self.decode_by(Method::DecodeWithPath)
     }
 
+    /// Gives the values to a seed that takes any. It runs once, so it may have effects.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub fn decode_seed<'de, S: de::DeserializeSeed<'de>>(
+        &'de self,
+        seed: S,
+    ) -> Result<S::Value, PayloadReadError> {
+        read::read_once(self.as_cbor(), seed)
+    }
+
     #[inline]
     fn decode_by<T: DeserializeOwned>(&self, method: Method) -> Result<T, PayloadReadError> {
         let mut bytes: Option<T> = None;

@@ -58,7 +58,7 @@ pub fn http<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<Router<S>, R
         // Such a client waits for a permission to send the body, which reading it would give.
         let is_sent = !request.headers().contains_key(EXPECT);
         let served = serve(&route, request, &mut body).await;
-        let response = served.unwrap_or_else(|problem| response::of_problem(problem, None));
+        let response = served.unwrap_or_else(|problem| response::of_problem(&problem, None, None));
         if is_sent && !body.is_end_stream() && response.status() != StatusCode::REQUEST_TIMEOUT {
             Visit::discard(body);
         }
@@ -97,8 +97,5 @@ async fn serve(
         Ok(Plan::Reply(reply)) => Ok(reply),
         Err(problem) => Err(problem),
     };
-    Ok(match reply {
-        Ok(reply) => response::of_reply(reply, head.location, visit),
-        Err(problem) => response::of_problem(problem, Some(visit)),
-    })
+    Ok(response::of_outcome(reply, head.location, visit).await)
 }

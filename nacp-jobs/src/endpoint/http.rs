@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use nacp_link::Reason;
 use nacp_proto::{AppId, Text};
 
 use super::Endpoint;
@@ -16,6 +17,25 @@ impl Endpoint {
     /// Internal to this workspace, and not covered by semantic versioning.
     #[doc(hidden)]
     pub fn plan_visit(
+        &mut self,
+        now: Instant,
+        app: &AppId,
+        name: Text,
+        is_call: bool,
+        verb: Verb,
+    ) -> Result<Plan, Problem> {
+        let plan = self.plan(now, app, name, is_call, verb);
+        // A refusal here never passes the link, which counts the others.
+        if plan
+            .as_ref()
+            .is_err_and(|it| it.reason == Reason::Forbidden.as_str())
+        {
+            self.io.node.count_forbidden();
+        }
+        plan
+    }
+
+    fn plan(
         &mut self,
         now: Instant,
         app: &AppId,
@@ -41,9 +61,6 @@ impl Endpoint {
                 return Err(unsupported(format!(
                     "`{name}` is a call, which would run again at each repeat: remove the `Idempotency-Key`"
                 )));
-            }
-            (Verb::Post { key: Some(key), .. }, true) if !is_key(&key) => {
-                return Err(Problem::malformed("a key has 1 to 256 bytes"));
             }
             (Verb::Post { key, is_async }, true) => Action::Submit {
                 key: self.key_of_visitor(app, &name, key)?.key,
@@ -99,6 +116,9 @@ impl Endpoint {
         key: Option<Text>,
     ) -> Result<JobKey, Problem> {
         let key = key.ok_or_else(|| Problem::malformed("name the job with `?key=`"))?;
+        if !is_key(&key) {
+            return Err(Problem::malformed("a key has 1 to 256 bytes"));
+        }
         let key = access::scoped(&self.io, app, name.clone(), key);
         // Each request has a new id, so nobody could find the job again.
         if key

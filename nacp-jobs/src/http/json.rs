@@ -1,23 +1,29 @@
 //! Converts between JSON and payloads. It builds no tree, which could take thirty times the memory of its text.
 
-use std::fmt;
+use std::{fmt, io};
 
 use ciborium_ll::{Encoder, Header, simple};
 use nacp_proto::Payload;
+use serde::Deserializer;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
 
 use super::Problem;
 
 /// A message and the mark of a resubmission take the other two levels.
 const MAX_DEPTH: u8 = 126;
 
+/// The bytes that a conversion may write before it asks for more.
+const STEP: usize = 64 << 10;
+
+/// Is asked before an output grows to so many bytes, and again after each 64 KiB. Its refusal ends the conversion.
+pub type Reserve<'a> = &'a mut dyn FnMut(u64) -> Result<(), Problem>;
+
 /// Converts a request's body. An empty one stands for no argument.
 ///
 /// # Errors
 ///
-/// Fails unless it is JSON of at most 126 levels.
-pub fn read(body: &[u8]) -> Result<Payload, Problem> {
+/// Fails unless it is JSON of at most 126 levels, and `reserve` allows the result.
+pub fn read(body: &[u8], reserve: Reserve<'_>) -> Result<Payload, Problem> {
     // Windows programs write a byte order mark, which a parser may ignore (RFC 8259, section 8.1).
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     if body.is_empty() {
@@ -25,13 +31,13 @@ pub fn read(body: &[u8]) -> Result<Payload, Problem> {
     }
     let invalid = |why: &dyn fmt::Display| Problem::malformed(format!("invalid JSON: {why}"));
     let mut json = serde_json::Deserializer::from_slice(body);
-    let mut cbor = Vec::with_capacity(body.len());
+    let mut output = Output::new(reserve, body.len());
     let writer = CborWriter {
-        cbor: &mut cbor,
+        cbor: &mut output,
         depth: 0,
     };
     let written = writer.deserialize(&mut json).and_then(|()| json.end());
-    written.map_err(|why| invalid(&why))?;
+    let cbor = output.finish(written.map_err(|why| invalid(&why)))?;
     Payload::from_cbor(cbor).map_err(|why| invalid(&why))
 }
 
@@ -39,32 +45,75 @@ pub fn read(body: &[u8]) -> Result<Payload, Problem> {
 ///
 /// # Errors
 ///
-/// Fails if it has a CBOR tag, or a map key that cannot be text.
-pub fn write(payload: &Payload) -> Result<Vec<u8>, Problem> {
-    let Json(text) = payload.decode().map_err(Problem::answer_lost)?;
-    Ok(text)
+/// Fails if it has a CBOR tag or a map key that cannot be text, or if `reserve` does not allow the result.
+pub fn write(payload: &Payload, reserve: Reserve<'_>) -> Result<Vec<u8>, Problem> {
+    let mut output = Output::new(reserve, payload.len());
+    let written = payload.decode_seed(JsonWriter(&mut output));
+    output.finish(written.map_err(Problem::answer_lost))
 }
 
-/// Any value, as JSON.
-struct Json(Vec<u8>);
+/// A buffer that grows only with permission. Either form of a value can be several times as long as the other.
+struct Output<'a> {
+    bytes: Vec<u8>,
+    allowed: usize,
+    reserve: Reserve<'a>,
+    refusal: Option<Problem>,
+}
 
-impl<'de> Deserialize<'de> for Json {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut text = Vec::new();
-        serde_transcode::transcode(deserializer, &mut serde_json::Serializer::new(&mut text))
-            .map_err(de::Error::custom)?;
-        Ok(Self(text))
+impl<'a> Output<'a> {
+    fn new(reserve: Reserve<'a>, expected: usize) -> Self {
+        Self {
+            bytes: Vec::with_capacity(expected.min(STEP)),
+            allowed: STEP,
+            reserve,
+            refusal: None,
+        }
+    }
+
+    fn finish(self, written: Result<(), Problem>) -> Result<Vec<u8>, Problem> {
+        self.refusal.map_or(written, Err).map(|()| self.bytes)
+    }
+}
+
+impl io::Write for Output<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let total = self.bytes.len() + bytes.len();
+        if total > self.allowed {
+            if let Err(refusal) = (self.reserve)(total as u64) {
+                self.refusal = Some(refusal);
+                return Err(io::ErrorKind::OutOfMemory.into());
+            }
+            self.allowed = total + STEP;
+        }
+        self.bytes.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Appends any value as JSON.
+struct JsonWriter<W>(W);
+
+impl<'de, W: io::Write> DeserializeSeed<'de> for JsonWriter<W> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        serde_transcode::transcode(deserializer, &mut serde_json::Serializer::new(self.0))
+            .map_err(de::Error::custom)
     }
 }
 
 /// Appends the value that it visits. `serde_transcode` cannot do this: ciborium would quote an error again at each level, which
 /// doubles its size.
-struct CborWriter<'a> {
-    cbor: &'a mut Vec<u8>,
+struct CborWriter<'a, W> {
+    cbor: &'a mut W,
     depth: u8,
 }
 
-impl CborWriter<'_> {
+impl<W: io::Write> CborWriter<'_, W> {
     fn push<E: de::Error>(&mut self, header: Header) -> Result<(), E> {
         let mut encoder = Encoder::from(&mut *self.cbor);
         encoder.push(header).map_err(E::custom)
@@ -77,7 +126,7 @@ impl CborWriter<'_> {
         self.push(header)
     }
 
-    const fn child(&mut self) -> CborWriter<'_> {
+    const fn child(&mut self) -> CborWriter<'_, W> {
         CborWriter {
             cbor: self.cbor,
             depth: self.depth + 1,
@@ -85,7 +134,7 @@ impl CborWriter<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for CborWriter<'_> {
+impl<'de, W: io::Write> DeserializeSeed<'de> for CborWriter<'_, W> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -93,7 +142,7 @@ impl<'de> DeserializeSeed<'de> for CborWriter<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for CborWriter<'_> {
+impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, W> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -150,11 +199,32 @@ mod tests {
     fn an_error_at_the_deepest_level_stays_short() {
         let json = "[".repeat(126) + "x";
         let detail = "invalid JSON: expected value at line 1 column 127";
-        assert_eq!(read(json.as_bytes()), Err(Problem::malformed(detail)));
+        assert_eq!(
+            read(json.as_bytes(), &mut |_| Ok(())),
+            Err(Problem::malformed(detail))
+        );
 
         let tagged = [[0x81; 120].as_slice(), &[0xd8, 99, 0]].concat();
-        let problem = write(&Payload::from_cbor(tagged).unwrap()).unwrap_err();
+        let problem = write(&Payload::from_cbor(tagged).unwrap(), &mut |_| Ok(())).unwrap_err();
         assert_eq!(problem.status, 500);
         assert!(problem.detail.len() < 200, "{}", problem.detail);
+    }
+
+    #[test]
+    fn an_output_grows_only_with_permission() {
+        let mut asked = Vec::new();
+        let mut reserve = |bytes| {
+            asked.push(bytes);
+            match bytes < 150_000 {
+                true => Ok(()),
+                false => Err(Problem::unavailable("full")),
+            }
+        };
+        let floats = format!("[{}0]", "0.1,".repeat(30_000));
+        let refusal = Problem::unavailable("full");
+        assert_eq!(read(floats.as_bytes(), &mut reserve), Err(refusal.clone()));
+        let escaped = Payload::new(&"\0".repeat(40_000)).unwrap();
+        assert_eq!(write(&escaped, &mut reserve), Err(refusal));
+        assert_eq!(asked, [65_539, 131_077, 196_615, 65_539, 131_077, 196_615]);
     }
 }

@@ -48,6 +48,14 @@ impl Node {
         }
     }
 
+    /// Counts an HTTP request that was denied without a message on its link.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub const fn count_forbidden(&mut self) {
+        self.out.totals.count(Reason::Forbidden);
+    }
+
     pub(super) fn peer_due(&mut self, id: PeerId) {
         let Some(peer) = self.peers.get_mut(id) else {
             return;

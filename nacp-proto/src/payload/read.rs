@@ -57,6 +57,14 @@ pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T
     }
 }
 
+/// Reads one item in the binary pass alone.
+pub(super) fn read_once<'de, S: de::DeserializeSeed<'de>>(
+    cbor: &'de [u8],
+    seed: S,
+) -> Result<S::Value> {
+    seed.deserialize(&mut Reader::new(Scanner::new(cbor), Pass::Binary))
+}
+
 /// Runs the passes that follow the binary one. This is all of them that is compiled for each type.
 fn read_again<T: DeserializeOwned>(
     cbor: &[u8],

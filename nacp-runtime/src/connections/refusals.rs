@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::Source;
+use nacp_net::HttpHeaders;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
@@ -85,10 +86,27 @@ impl Door {
         }
     }
 
-    pub(crate) fn claim(&self, client: impl Hash, guess: impl Hash) -> Claim {
+    pub(crate) fn claim(&self, app: impl Hash, guess: impl Hash) -> Claim {
+        let app = self.key.hash_one(app);
         Claim {
-            app: self.key.hash_one(client),
+            app,
             credential: self.key.hash_one(guess),
+            client: app,
+        }
+    }
+
+    /// Returns the claim of an HTTP request, which has a new app id each time. A script that repeats a revoked token with other keys
+    /// or bodies must not use up its source's exemptions.
+    pub(crate) fn claim_of_visit(&self, headers: &HttpHeaders, guess: impl Hash) -> Claim {
+        let guess = self.key.hash_one(guess);
+        let client = match [headers.get("authorization"), headers.get("cookie")] {
+            [None, None] => guess,
+            token => self.key.hash_one(token),
+        };
+        Claim {
+            app: guess,
+            credential: guess,
+            client,
         }
     }
 
@@ -206,7 +224,11 @@ mod tests {
     async fn no_further_guess_is_checked_while_eight_refusals_of_its_source_are_delayed() {
         let refusals = Refusals::default();
         let [eve, other] = [1, 2].map(|user| refusals.door(Source::User(user)));
-        let guess = |credential| Claim { app: 0, credential };
+        let guess = |credential| Claim {
+            app: 0,
+            credential,
+            client: 0,
+        };
         let _exempt = (eve.enter(guess(0)).await, other.enter(guess(0)).await);
         for n in 1..=DELAYED as u64 {
             let door = Arc::clone(&eve);

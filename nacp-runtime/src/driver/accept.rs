@@ -194,11 +194,11 @@ async fn judge(
         let decision = decide(driver, applicant).await;
         return decision.unwrap_or_else(|failure| report(&door, applicant, failure));
     }
-    // A script that repeats a revoked token has a new id each time, and must not use up its source's exemptions or log lines.
+    // An HTTP request has a new id each time, so all of a source's share one line in the log.
     let (app, guess) = (applicant.app.as_str(), applicant.guess());
     let (client, claim) = match is_visit {
-        true => ("http/*", door.claim(&guess, &guess)),
-        false => (app, door.claim(app, &guess)),
+        true => ("http/*", door.claim_of_visit(&applicant.headers, guess)),
+        false => (app, door.claim(app, guess)),
     };
     let Some(entry) = door.enter(claim).await else {
         return Verdict::Later.into();

@@ -1,5 +1,7 @@
 //! The short-lived link in memory that carries one HTTP request (specification, section 21).
 
+mod room;
+
 use std::io;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use nacp_jobs::http::{Errand, Plan, Problem, Reply, Verb, Visitor, json};
+use nacp_jobs::http::{Errand, Plan, Problem, Reply, Verb, Visitor};
 use nacp_link::Origin;
 use nacp_net::Channel;
 use nacp_proto::{Account, Charge, Headers, Lane, Payload, RequestKind, Text};
@@ -17,6 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Driver;
+use room::Room;
 
 /// The bytes that the link's pipe holds, and those of a response that are handed to the HTTP server at once.
 const CHUNK: usize = 64 << 10;
@@ -40,6 +43,9 @@ pub struct Visit {
     /// The link's, once it is admitted.
     account: Account,
     max_message_bytes: u64,
+    max_result_bytes: u64,
+    /// Whether a request has passed the link, so that a handler may have run.
+    has_sent: bool,
     /// How long the HTTP client may neither send nor read.
     patience: Duration,
 }
@@ -89,6 +95,8 @@ impl Driver {
             receiver,
             account: Account::default(),
             max_message_bytes,
+            max_result_bytes,
+            has_sent: false,
             patience: match waits.ack_timeout {
                 Duration::ZERO => Duration::MAX,
                 finite => finite,
@@ -107,19 +115,14 @@ impl Visit {
     /// Decides how to serve the request, before its body is read.
     pub fn plan(&self, name: Text, verb: Verb) -> Result<Plan, Problem> {
         let app = self.visitor.app();
-        let plan = self.driver.drive(|state, now| {
+        self.driver.drive(|state, now| {
             // Its user and its rights end with the link.
             if state.node().link_state(app).is_none() {
                 return Err(self.visitor.lost());
             }
             let is_call = state.handlers.contains(RequestKind::Ability, &name);
             state.endpoint.plan_visit(now, app, name, is_call, verb)
-        })?;
-        // This result does not pass the link, which would have checked it.
-        if let Plan::Reply(Reply::Result(result)) = &plan {
-            self.check_memory(result.len() as u64, 0)?;
-        }
-        Ok(plan)
+        })
     }
 
     /// Sends the request, and waits for its response. If it has an argument, that is the `body`, of at least `announced` bytes.
@@ -130,25 +133,25 @@ impl Visit {
         announced: u64,
         body: impl Stream<Item = Result<Bytes, Problem>>,
     ) -> Result<Reply, Problem> {
-        let mut charge = self.account.charge(0);
-        let argument = match errand.has_argument() {
-            true => self.read_argument(&mut charge, announced, body).await?,
-            false => Payload::empty(),
+        let (argument, charge) = match errand.has_argument() {
+            true => self.read_argument(announced, body).await?,
+            false => (Payload::empty(), self.account.charge(0)),
         };
         self.visitor.request(errand, argument, charge, headers)?;
         self.transmit()?;
+        self.has_sent = true;
         self.outcome().await
     }
 
     /// Buffers a body within the link's limits, and converts it into the argument.
     async fn read_argument(
         &mut self,
-        charge: &mut Charge,
         announced: u64,
         body: impl Stream<Item = Result<Bytes, Problem>>,
-    ) -> Result<Payload, Problem> {
+    ) -> Result<(Payload, Charge), Problem> {
         let (mut body, mut bytes) = (pin!(body), Vec::new());
-        self.check_room(charge, announced)?;
+        let mut room = self.room(self.max_message_bytes);
+        room.check_body(announced)?;
         loop {
             let next = timeout(self.patience, body.next());
             let chunk = tokio::select! {
@@ -159,32 +162,36 @@ impl Visit {
                 break;
             };
             let total = (bytes.len() + chunk.len()) as u64;
-            self.check_room(charge, total)?;
-            charge.resize(total);
+            room.check_body(total)?;
+            room.charge.resize(total);
             bytes.extend_from_slice(&chunk);
         }
-        let argument = json::read(&bytes)?;
-        charge.resize(argument.len() as u64);
-        Ok(argument)
+        tokio::select! {
+            biased;
+            argument = room.read(bytes) => argument,
+            Err(lost) = self.outcome() => Err(lost),
+        }
     }
 
-    /// Fails if a body may not grow from what is charged to `total` bytes.
-    fn check_room(&self, charge: &Charge, total: u64) -> Result<(), Problem> {
-        if total > self.max_message_bytes {
-            return Err(Problem::too_large(total, self.max_message_bytes));
+    /// Converts a result, a progress update or an error's value, within the link's limits.
+    pub async fn json_of(&mut self, payload: Payload) -> Result<Vec<u8>, Problem> {
+        let room = self.room(self.max_result_bytes);
+        let mut writing = pin!(room.write(payload, !self.has_sent));
+        // The link must answer heartbeats meanwhile.
+        tokio::select! {
+            biased;
+            json = &mut writing => json,
+            _ = self.outcome() => writing.await,
         }
-        self.check_memory(total, charge.bytes())
     }
 
-    /// Fails if the user is at its limit, and cannot hold `total` bytes in place of those that are `charged`.
-    fn check_memory(&self, total: u64, charged: u64) -> Result<(), Problem> {
-        // Small requests must work at the limit too.
-        if total <= CHUNK as u64 {
-            return Ok(());
+    fn room(&self, limit: u64) -> Room {
+        Room {
+            driver: Arc::clone(&self.driver),
+            app: self.visitor.app().clone(),
+            charge: self.account.charge(0),
+            limit,
         }
-        let (app, uncharged) = (self.visitor.app(), total - charged);
-        let shortage = self.driver.lock().node().memory_shortage(app, uncharged);
-        shortage.map_or(Ok(()), |why| Err(Problem::unavailable(why)))
     }
 
     /// Returns the pieces of a response's body, which stays charged to the link until the client has read it. The stream fails if

@@ -8,9 +8,7 @@ use axum::http::header::{
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse as _, Response};
 use nacp_jobs::JobState;
-use nacp_jobs::http::json::write;
 use nacp_jobs::http::{Problem, Reply};
-use nacp_proto::Payload;
 use nacp_runtime::Visit;
 use serde_json::{Value, json};
 
@@ -19,19 +17,38 @@ const JSON: &str = "application/json";
 /// The seconds until a client should poll or retry.
 const DELAY: &str = "1";
 
-pub(super) fn of_reply(reply: Reply, location: String, visit: Visit) -> Response {
-    let (mut fields, progress) = match reply {
-        Reply::Result(result) => {
-            return match write(&result) {
-                Ok(body) => finish(StatusCode::OK, JSON, Vec::new(), body, Some(visit)),
-                Err(problem) => of_problem(problem, Some(visit)),
-            };
-        }
-        Reply::Accepted => (json!({}), None),
-        Reply::Unfinished { state, progress } => (state_of(state), progress),
+pub(super) async fn of_outcome(
+    outcome: Result<Reply, Problem>,
+    location: String,
+    mut visit: Visit,
+) -> Response {
+    let payload = match &outcome {
+        Ok(Reply::Result(result)) => Some(result.clone()),
+        Ok(Reply::Unfinished { progress, .. }) => progress.clone(),
+        Ok(Reply::Accepted) => None,
+        Err(problem) => problem.value.clone(),
+    };
+    let is_result = matches!(outcome, Ok(Reply::Result(_)));
+    let json = match payload {
+        None => None,
+        Some(payload) => match visit.json_of(payload).await {
+            Ok(json) if is_result => {
+                return finish(StatusCode::OK, JSON, Vec::new(), json, Some(visit));
+            }
+            Err(problem) if is_result || problem.is_temporary() => {
+                return of_problem(&problem, None, None);
+            }
+            // A state or a failure is still true without a value that has no JSON form.
+            json => json.ok(),
+        },
+    };
+    let mut fields = match outcome {
+        Err(problem) => return of_problem(&problem, json, Some(visit)),
+        Ok(Reply::Unfinished { state, .. }) => state_of(state),
+        Ok(Reply::Accepted | Reply::Result(_)) => json!({}),
     };
     fields["location"] = location.as_str().into();
-    let body = with_payload(&fields, "progress", progress);
+    let body = with_field(&fields, "progress", json);
     let headers = vec![(LOCATION, location.as_str()), (RETRY_AFTER, DELAY)];
     finish(StatusCode::ACCEPTED, JSON, headers, body, Some(visit))
 }
@@ -40,7 +57,11 @@ fn state_of(state: JobState) -> Value {
     serde_json::to_value(state).unwrap_or_else(|_| json!({}))
 }
 
-pub(super) fn of_problem(problem: Problem, visit: Option<Visit>) -> Response {
+pub(super) fn of_problem(
+    problem: &Problem,
+    value: Option<Vec<u8>>,
+    visit: Option<Visit>,
+) -> Response {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let headers = [
         problem.is_temporary().then_some((RETRY_AFTER, DELAY)),
@@ -54,18 +75,21 @@ pub(super) fn of_problem(problem: Problem, visit: Option<Visit>) -> Response {
         "reason": problem.reason,
         "detail": problem.detail,
     });
-    let body = with_payload(&fields, "value", problem.value);
+    let body = with_field(&fields, "value", value);
     let headers = headers.into_iter().flatten().collect();
     finish(status, "application/problem+json", headers, body, visit)
 }
 
-/// Returns an object's text with one more field, unless that payload is missing or has no JSON form.
-fn with_payload(object: &Value, name: &str, payload: Option<Payload>) -> Vec<u8> {
-    let mut text = object.to_string().into_bytes();
-    if let Some(value) = payload.and_then(|payload| write(&payload).ok()) {
-        text.pop();
-        text.extend(format!(",\"{name}\":").bytes().chain(value).chain(*b"}"));
-    }
+/// Returns an object's text, with one more field if there is JSON for it.
+fn with_field(object: &Value, name: &str, json: Option<Vec<u8>>) -> Vec<u8> {
+    let mut head = object.to_string();
+    let Some(mut text) = json else {
+        return head.into_bytes();
+    };
+    head.pop();
+    // The value may be large, so it stays in its buffer.
+    text.splice(..0, format!("{head},\"{name}\":").bytes());
+    text.push(b'}');
     text
 }
 

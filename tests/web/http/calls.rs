@@ -96,8 +96,8 @@ async fn bad_input_gets_a_problem_and_starts_nothing() {
         (site.submit("Shop.place", "", ""), 400, "malformed", "1 to 256 bytes"),
         (site.submit("Shop.place", &"k".repeat(257), ""), 400, "malformed", "1 to 256 bytes"),
         (site.request("GET", "/api/Shop.place"), 400, "malformed", "`?key=`"),
-        (site.request("GET", "/api/Shop.place?key="), 404, "not-found", "no job"),
-        (site.request("DELETE", "/api/Shop.place?key="), 404, "not-found", "no job"),
+        (site.request("GET", "/api/Shop.place?key="), 400, "malformed", "1 to 256 bytes"),
+        (site.request("DELETE", "/api/Shop.place?key="), 400, "malformed", "1 to 256 bytes"),
         (site.request("GET", "/api/Shop.place?key=a&key=b"), 400, "malformed", "several keys"),
     ];
     for (request, status, reason, words) in cases {

@@ -142,6 +142,43 @@ async fn a_result_is_limited_by_the_memory_and_not_by_the_limit_on_bodies() {
 }
 
 #[tokio::test]
+async fn a_result_is_limited_as_json_too() {
+    let zeros = async |bytes| Ok::<_, HandlerError>("\0".repeat(bytes));
+    let site = Site::start(|it| it.ability("zeros", zeros).memory_max(16 * MIB as u64)).await;
+    // Each takes six bytes in JSON.
+    assert_eq!(site.post("zeros", MIB / 4).send().await.status, 200);
+    let problem = site
+        .post("zeros", MIB)
+        .send()
+        .await
+        .problem(500, "answer-lost");
+    let detail = "cannot encode the answer: its JSON has more than 2097152 bytes";
+    assert_eq!(problem["detail"], detail);
+}
+
+#[tokio::test]
+async fn a_user_at_the_memory_limit_gets_no_large_progress() {
+    let talk = async |ctx: nacp::JobContext, (): ()| {
+        ctx.progress(&"x".repeat(2 * MIB - 4096))?;
+        Err::<(), _>(HandlerError::from(ctx.interrupted().await))
+    };
+    let site = Site::start(|it| it.job("talk", talk).memory_max(16 * MIB as u64)).await;
+    site.submit("talk", "a", "").send().await.json(202);
+    let state = site.request("GET", "/api/talk?key=a");
+    let progress = async { while state.clone().send().await.body.len() < MIB {} };
+    within("the progress", progress).await;
+    site.until("the release", |app| app.info().memory == 0)
+        .await;
+    let mut waiting = Vec::new();
+    for count in 1..=21 {
+        let slow = order(Order::new(1).slow().padded(MIB / 4));
+        waiting.push(site.post("Shop.quote", slow).start().await);
+        site.store.wait_started(count).await;
+    }
+    state.send().await.problem(503, "limit-reached");
+}
+
+#[tokio::test]
 async fn a_shed_job_starts_when_it_is_repeated() {
     let is_busy = AtomicBool::new(true);
     let shed_once = move |request: Incoming| {

@@ -90,6 +90,20 @@ async fn repeats_of_a_revoked_token_leave_the_exemptions_to_others() {
 }
 
 #[tokio::test]
+async fn so_does_a_revoked_token_whose_requests_differ() {
+    let site = Site::start(|it| it).await;
+    let revoked = quote(&site).header("authorization", "Bearer revoked");
+    revoked.clone().send().await.problem(401, "unauthorized");
+    for count in 2..=128 + 64 + 8 {
+        let _connection = revoked.clone().header("traceparent", count).start().await;
+        let has_registered =
+            |app: &NApp| app.totals().received_of(Some(MessageType::Register)) == count;
+        site.until("its register", has_registered).await;
+    }
+    quote(&site).send().await.json(200);
+}
+
+#[tokio::test]
 async fn a_page_of_another_site_is_refused_unless_it_is_listed() {
     let site = Site::start(|it| it.origins(["https://friend.example"])).await;
     let state = || site.request("GET", "/api/Shop.place?key=a");
@@ -151,6 +165,8 @@ async fn rights_apply_to_each_method_and_to_a_waiting_request() {
     Response::read(waiting).await.problem(403, "forbidden");
     let by_key = |method| site.request(method, "/api/Shop.place?key=a");
     let unkeyed = place().without("idempotency-key");
+    let denials = || site.app.totals().count_of(nacp_link::Reason::Forbidden);
+    let before = denials();
     for request in [
         quote(&site),
         place(),
@@ -160,7 +176,7 @@ async fn rights_apply_to_each_method_and_to_a_waiting_request() {
     ] {
         request.send().await.problem(403, "forbidden");
     }
-    assert_eq!(site.store.started().len(), 1);
+    assert_eq!((site.store.started().len(), denials() - before), (1, 5));
 }
 
 #[tokio::test]

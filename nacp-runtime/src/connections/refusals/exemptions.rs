@@ -16,6 +16,8 @@ const RETENTION: Duration = Duration::from_secs(30 * 60);
 pub(crate) struct Claim {
     pub(super) app: u64,
     pub(super) credential: u64,
+    /// Once it is refused, it gets no further exemption under another `app`. This differs from `app` only for HTTP requests.
+    pub(super) client: u64,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +40,8 @@ impl Exemptions {
         if let Some(entry) = self.find(claim) {
             return entry.claim == claim && !std::mem::replace(&mut entry.is_pending, true);
         }
-        let has_room = self.0.len() < MAX_APPS;
+        let is_known = |it: &Entry| it.refused.is_some() && it.claim.client == claim.client;
+        let has_room = self.0.len() < MAX_APPS && !self.0.iter().any(is_known);
         self.0.extend(has_room.then_some(Entry {
             claim,
             refused: None,
@@ -71,7 +74,12 @@ mod tests {
     use crate::clock::now;
 
     fn refuse(exemptions: &mut Exemptions, now: Instant, app: u64, credential: u64) -> bool {
-        let claim = Claim { app, credential };
+        let client = app;
+        let claim = Claim {
+            app,
+            credential,
+            client,
+        };
         let is_exempt = exemptions.begin(now, claim);
         assert!(!exemptions.begin(now, claim), "one at a time");
         exemptions.checked(claim, Some(now));
@@ -88,6 +96,7 @@ mod tests {
             Claim {
                 app: 0,
                 credential: 9,
+                client: 0,
             },
             None,
         );
