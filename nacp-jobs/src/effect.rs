@@ -1,5 +1,7 @@
 //! What an endpoint requires of its driver.
 
+pub(crate) mod mailbox;
+
 use std::fmt;
 use std::time::Instant;
 
@@ -9,9 +11,9 @@ use nacp_link::{
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Signal, Text};
 
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
-use crate::mailbox::{Interrupted, Mailbox};
-use crate::status::JobState;
 use crate::wire::Opening;
+use crate::wire::status::JobState;
+use mailbox::{Interrupted, Mailbox};
 
 /// A store key with its new value, or `None` to delete it.
 pub type Change = (Vec<u8>, Option<Payload>);

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const FAILED: &str = "processor-failed";
 pub(crate) const REJECTED: &str = "processor-rejected";
+pub(crate) const KEY_IN_USE: &str = "key-in-use";
 
 /// The kind of the refusal that gives a queued job back to its dispatcher.
 pub(crate) const RECALLED: &str = "recalled";
@@ -292,7 +293,7 @@ pub(crate) fn expired() -> Answer {
 
 /// The response of a job that was aborted while no handler was running.
 pub(crate) fn aborted() -> Answer {
-    Failure::new(crate::mailbox::Interrupted::Aborted.to_string())
+    Failure::new(crate::effect::mailbox::Interrupted::Aborted.to_string())
         .of_kind(Failure::ABORTED)
         .failed()
 }

@@ -8,7 +8,7 @@ mod visitor;
 
 use nacp_proto::{Payload, Text};
 
-use crate::status::JobState;
+use crate::wire::status::JobState;
 pub use problem::Problem;
 pub use visitor::Visitor;
 

@@ -8,6 +8,7 @@
 //! to state. This file restores a hub, picks its next piece of work, and resumes what has waited for the store.
 
 mod attempts;
+pub(crate) mod batch;
 mod callers;
 mod catalog;
 mod clock;
@@ -18,6 +19,8 @@ mod job;
 mod ledger;
 mod pending;
 mod placement;
+pub(crate) mod rate;
+pub(crate) mod recurrence;
 mod requests;
 mod retention;
 mod rights;

@@ -2,7 +2,7 @@
 //!
 //! A [`sender`] and a [`receiver`] make a [`pair`], and an [`entry`] ties that to its job. [`Streams`] holds the entries. It takes
 //! its inputs from the application in [`ends`], from the links in [`transfer`], and from the job machines in [`lifecycle`].
-//! The [`ledger`] counts their memory, from which follow each pair's [`budget`] and the grants for [`claims`] of large items.
+//! The [`holdings`] counts their memory, from which follow each pair's [`budget`] and the grants for [`claims`] of large items.
 
 mod api;
 mod budget;
@@ -10,8 +10,8 @@ mod claims;
 mod ends;
 mod entry;
 mod flight;
+mod holdings;
 mod items;
-mod ledger;
 mod lifecycle;
 mod limit;
 mod marker;
@@ -36,9 +36,9 @@ pub use api::{StreamFailure, Streaming, Written};
 use budget::MemoryMax;
 use claims::Claims;
 use entry::{Entry, Role};
+use holdings::Holdings;
 pub(crate) use items::Item;
 pub use items::Items;
-use ledger::Ledger;
 use pair::Pair;
 use segment::Side;
 use transfer::LinkUse;
@@ -66,7 +66,7 @@ pub(crate) struct Streams {
     entries: Entries,
     /// How many of them are calls.
     calls: u64,
-    ledger: Ledger,
+    holdings: Holdings,
     claims: Claims,
     values: Values,
     by_id: HashMap<(AppId, (Side, u64)), StreamOwner>,
@@ -98,7 +98,7 @@ impl Entries {
 impl Streams {
     pub(crate) fn new(max_window: u64) -> Self {
         Self {
-            ledger: Ledger::new(max_window),
+            holdings: Holdings::new(max_window),
             ..Self::default()
         }
     }
@@ -151,11 +151,11 @@ impl Streams {
         let Some((item, entry)) = entry.and_then(|it| Some((it.pair.large_item()?, it))) else {
             return self.claims.remove(owner);
         };
-        let budget = self.ledger.budget(&io.node, &entry.charges);
+        let budget = self.holdings.budget(&io.node, &entry.charges);
         let step = self.claims.next_step(io, owner, item, &budget);
         if step > 0 {
             entry.pair.grant(step);
-            entry.account(&io.node, &mut self.ledger);
+            entry.account(&io.node, &mut self.holdings);
             self.entries.change(owner);
         }
     }
@@ -163,7 +163,7 @@ impl Streams {
     /// An app's queued items wait only for its other entries, so they need no timer.
     fn admit_claims(&mut self, io: &Io, app: &AppId) {
         if io.node.link_state(app).is_some() {
-            let (share, max) = (self.ledger.share(app), MemoryMax(io.node.memory_max()));
+            let (share, max) = (self.holdings.share(app), MemoryMax(io.node.memory_max()));
             while let Some(admitted) = self.claims.admit(app, share, max) {
                 self.entries.change(admitted);
             }
@@ -176,7 +176,7 @@ impl Streams {
         };
         entry.is_changed = false;
         entry.complete_output();
-        entry.account(&io.node, &mut self.ledger);
+        entry.account(&io.node, &mut self.holdings);
         entry.wake(io, owner);
         let last = match (owner, &entry.role) {
             (StreamOwner::Call(call), Role::Caller(calling)) => {
@@ -243,7 +243,7 @@ impl Streams {
         if let Some(app) = self.entries.all.remove(&owner).map(|entry| entry.app) {
             self.calls -= u64::from(matches!(owner, StreamOwner::Call(_)));
             self.admit_claims(io, &app);
-            self.ledger.release_share(&app);
+            self.holdings.release_share(&app);
             self.values.release(&app, owner);
             self.values.dequeue(&app, owner);
             self.wake_next_watch(io, &app);
@@ -251,9 +251,9 @@ impl Streams {
     }
 
     fn insert(&mut self, io: &Io, owner: StreamOwner, pair: Pair, app: AppId, role: Role) {
-        let mut entry = Entry::new(pair, app, role, self.ledger.add_pair());
+        let mut entry = Entry::new(pair, app, role, self.holdings.add_pair());
         // The next one's window depends on this charge.
-        entry.account(&io.node, &mut self.ledger);
+        entry.account(&io.node, &mut self.holdings);
         self.entries.all.insert(owner, Box::new(entry));
         self.entries.change(owner);
     }
@@ -266,8 +266,8 @@ impl Streams {
                 // Even the same app may have a new link.
                 let before = std::mem::replace(&mut entry.app, app.clone());
                 entry.charges.unassign();
-                entry.account(&io.node, &mut self.ledger);
-                self.ledger.release_share(&before);
+                entry.account(&io.node, &mut self.holdings);
+                self.holdings.release_share(&before);
             }
             *self
                 .by_id

@@ -1,7 +1,10 @@
 //! The reserved requests of the job protocol (specification, sections 15 and 16).
 
 mod batch;
+pub(crate) mod history;
 mod hub;
+pub(crate) mod options;
+pub(crate) mod status;
 
 use std::num::NonZeroU16;
 use std::ops::Not;
@@ -10,17 +13,17 @@ use nacp_link::Seen;
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
-use crate::history::{JobQuery, JobStage};
-use crate::status::JobState;
 pub(crate) use batch::{
     Action, Add, Added, AddedKey, Batches, MAX_ADDED, Pause, ScheduleAction, ScheduleControl,
     Select, Selected, Submit,
 };
 pub use batch::{batches, pause, pause_schedule, start_schedule};
+use history::{JobQuery, JobStage};
 pub(crate) use hub::{
     Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED, Shared, derive_id,
 };
 pub use hub::{Selection, derived_key, enqueue};
+use status::JobState;
 
 /// Joins a keyed job, whose name is the argument, without starting it.
 pub const JOIN: &str = "NApp.join";

@@ -38,11 +38,11 @@ use std::time::{Duration, Instant};
 use nacp_link::{LinkState, RunningId, Settlement};
 use nacp_proto::AppId;
 
-use crate::clock::WallClock;
 use crate::config::Config;
 use crate::failure;
 use crate::ids::{HandlerId, JobId, ReaderId};
 use crate::io::Io;
+use crate::owner::clock::WallClock;
 use crate::owner::controls::Controls;
 use crate::owner::readers::Readers;
 use hubs::Hubs;

@@ -7,13 +7,13 @@ use nacp_link::{Login, Refused, Request, StreamId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
 
 use super::Endpoint;
-use crate::decision::Routing;
+use crate::calling::decision::Routing;
+use crate::calling::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
+use crate::calling::refusal;
+use crate::calling::submission::Submission;
 use crate::effect::Outcome;
-use crate::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
 use crate::ids::{CallId, HoldId};
 use crate::io::Io;
-use crate::refusal;
-use crate::submission::Submission;
 
 /// Holds. While a driver dials a peer without end, requests wait for it, and for the apps behind it if it is a gateway.
 ///

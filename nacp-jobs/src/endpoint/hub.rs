@@ -7,14 +7,14 @@ use nacp_proto::{AppId, Headers, Payload};
 
 use super::Endpoint;
 use crate::failure;
-use crate::history::QueueInfo;
+use crate::hub::recurrence::{HubSchedule, ScheduleError};
 use crate::hub::{Hub, HubConfig, HubConfigError, HubIndex, HubInputs};
 use crate::io::Io;
 use crate::owner::access;
 use crate::owner::controls::Operator;
 use crate::owner::keyed::Keyed;
-use crate::schedule::{HubSchedule, ScheduleError};
-use crate::status::JobInfo;
+use crate::wire::history::QueueInfo;
+use crate::wire::status::JobInfo;
 use crate::wire::{self, Control};
 
 /// The hub.

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::caller::{Caller, CallerInputs};
+use crate::calling::caller::{Caller, CallerInputs};
 
 /// A machine that its first use creates. Connecting and calling avoid that with [`LazyLock::get_mut`], since a new machine would
 /// ignore their events.

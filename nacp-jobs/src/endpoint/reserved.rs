@@ -7,8 +7,8 @@ use nacp_proto::{AppId, Payload};
 use serde::Serialize;
 
 use super::Endpoint;
-use crate::argument::decode;
 use crate::failure;
+use crate::owner::argument::decode;
 use crate::owner::controls::Operator;
 use crate::wire::{self, Control, Locate, Supersede, encode};
 

@@ -9,14 +9,14 @@ use nacp_link::{Event, OPEN_STREAMS, Refused, Requested};
 use nacp_proto::{AppId, Payload};
 
 use super::Endpoint;
-use crate::argument::split;
+use crate::calling::submission::Submission;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Purpose;
 use crate::owner::access;
+use crate::owner::argument::split;
 use crate::stream::{Command, Item, Items, StreamFailure, Streaming, Streams, Written};
-use crate::submission::Submission;
 use crate::wire::Opening;
 
 /// Streams. A call has them if [`Submission::open_streams`] was called, and a run if its handler is

@@ -4,8 +4,7 @@ use nacp_link::{ANSWER_LOST, Answer, is_handed_back};
 use nacp_proto::{Payload, Text};
 use serde::Deserialize;
 
-use crate::failure::{FAILED, Failure, REJECTED};
-use crate::owner::admission::KEY_IN_USE;
+use crate::failure::{FAILED, Failure, KEY_IN_USE, REJECTED};
 
 /// Why a request has failed, as a problem document (RFC 9457) says it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use crate::ids::{JobId, ReaderId};
 use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer};
 use crate::owner::access;
 use crate::owner::controls::{Controls, PendingControl};
-use crate::owner::readers::{Ending, Readers};
+use crate::owner::readers::{Conclusion, Readers};
 use crate::wire::{Control, Status};
 
 #[derive(Debug, Default)]
@@ -135,7 +135,7 @@ impl Callers {
     pub(super) fn end(&mut self, reader: ReaderId, id: JobId, answer: Answer, parts: u64) {
         let is_failure = answer.result().is_none();
         let reports = is_failure.then_some(Purpose::Hub(HubPurpose::Reported(id)));
-        let ending = Ending {
+        let ending = Conclusion {
             answer,
             parts,
             reports,

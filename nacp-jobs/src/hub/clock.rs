@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::clock::WallClock;
 use crate::io::Io;
+use crate::owner::clock::WallClock;
 
 /// A timer, a response or a commit that is so many milliseconds late means an outage.
 pub(super) const STALL: u64 = 500;

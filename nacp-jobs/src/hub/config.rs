@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use crate::argument;
+use super::rate::Rate;
+use super::recurrence::{HubSchedule, ScheduleError};
 use crate::io::backoff;
-use crate::rate::Rate;
-use crate::schedule::{HubSchedule, ScheduleError};
+use crate::owner::argument;
 
 /// The ticks in one lease.
 pub(super) const TICKS: u32 = 8;

@@ -7,8 +7,8 @@ use nacp_link::{Answer, Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Headers, Payload, Signal, Text};
 
 use super::catalog::Unread;
+use crate::effect::mailbox::Mailbox;
 use crate::ids::JobId;
-use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
 use crate::wire::{Control, Locate};
 

@@ -10,15 +10,15 @@ use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 use super::Hub;
 use super::config::{HubConfig, HubConfigError};
 use super::ledger::DEADLINE_BATCH;
+use super::recurrence::{HubSchedule, ScheduleError};
 use super::requests::{AbilityCall, Command};
 use super::storage::format;
 use crate::directory::Directory;
-use crate::history::QueueInfo;
 use crate::ids::JobId;
 use crate::io::{HubPurpose, HubTimer, Io, Purpose};
 use crate::owner::controls::Operator;
-use crate::schedule::{HubSchedule, ScheduleError};
-use crate::status::JobInfo;
+use crate::wire::history::QueueInfo;
+use crate::wire::status::JobInfo;
 use crate::wire::{Control, Locate};
 
 /// The endpoint holds its hub as this trait object, so a program that never starts one links none of its code.

@@ -25,6 +25,7 @@ use super::deferred::Deferred;
 use super::job::record::Record;
 use super::job::state::State;
 use super::pending::{Commit, Read};
+use super::recurrence::HubSchedule;
 use super::retention::Retention;
 use super::storage::Store;
 use crate::failure::{self, Failure};
@@ -32,7 +33,6 @@ use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::admission;
 use crate::owner::controls::Operator;
-use crate::schedule::HubSchedule;
 
 /// The deadlines handled before other work gets a turn.
 pub(super) const DEADLINE_BATCH: usize = 1024;

@@ -4,15 +4,15 @@ use nacp_link::{Answer, Requested, RunningId};
 use nacp_proto::{AppId, Payload, Text};
 
 use super::attempts::{Draft, Mark};
+use super::batch::ResultPage;
 use super::catalog::Vacancy;
 use super::deferred::Lane;
 use super::scheduler::Limiter;
-use crate::batch::ResultPage;
 use crate::ids::{JobId, ReaderId};
 use crate::io::Io;
-use crate::log::{Log, MAX_BYTES};
 use crate::owner::controls::{Operator, PendingControl};
-use crate::record::Verdict;
+use crate::owner::log::{Log, MAX_BYTES};
+use crate::owner::record::Verdict;
 use crate::wire::encode;
 
 /// What follows a commit.

@@ -2,12 +2,12 @@
 //!
 //! It talks to workers, but only reads the [`Ledger`]. What must change in a record or wait for a commit, it returns.
 
-mod ending;
 mod leases;
 mod reserving;
 mod running;
 mod sending;
 mod starting;
+mod stopping;
 
 use std::collections::BTreeSet;
 
@@ -21,11 +21,11 @@ use super::job::record::Record;
 use super::job::state::State;
 use super::ledger::Ledger;
 use super::scheduler::{Limiter, Scheduler};
-use crate::history::WorkerInfo;
+use crate::effect::mailbox::Mailbox;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::mailbox::Mailbox;
 use crate::wire::Held;
+use crate::wire::history::WorkerInfo;
 
 /// Inputs of at most so many bytes do not wait for memory. The slots bound them.
 pub(super) const SMALL_INPUTS: u64 = 16 << 10;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::io::{HubTimer, Io, Timer};
-use crate::uptime::{Ledger, Uptime};
+use crate::owner::uptime::{Boots, Uptime};
 
 /// Lets callers return for their outcomes after an outage, or an operator notice a wrong clock.
 const RESTART_GRACE: Duration = Duration::from_secs(600);
@@ -21,12 +21,12 @@ impl Retention {
     pub(super) fn new(
         io: &Io,
         period: Duration,
-        ledger: Ledger,
+        boots: Boots,
         outcomes: impl Iterator<Item = (u32, u64)>,
     ) -> Self {
         Self {
             period,
-            uptime: Uptime::new(io.now, period, ledger, outcomes),
+            uptime: Uptime::new(io.now, period, boots, outcomes),
             evicted: 0,
         }
     }
@@ -42,11 +42,11 @@ impl Retention {
         left.min(self.uptime.remaining(boot))
     }
 
-    pub(super) fn ledger(&self, io: &Io) -> Ledger {
-        self.uptime.ledger(io.now)
+    pub(super) fn boots(&self, io: &Io) -> Boots {
+        self.uptime.boots(io.now)
     }
 
-    /// Sets the timer at which the [ledger](Self::ledger) is to be stored.
+    /// Sets the timer at which the [boots](Self::boots) are to be stored.
     pub(super) fn schedule_save(&self, io: &mut Io) {
         if let Some(at) = self.uptime.next_save(io.now) {
             io.wake_after(at - io.now, Timer::Hub(HubTimer::Uptime));

@@ -6,9 +6,9 @@ use nacp_proto::{AppId, Text};
 use super::catalog::{Group, Job};
 use super::job::record::Record;
 use crate::failure::Failure;
-use crate::history::JobQuery;
 use crate::io::Io;
 use crate::owner::access;
+use crate::wire::history::JobQuery;
 
 /// Returns whether an app that has named a job, by its key or its id, may be attached to it.
 pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use nacp_proto::{AppId, Text};
 
 use super::config::HubJob;
-use crate::history::WorkerInfo;
 use crate::ids::JobId;
 use crate::membership::Membership;
 use crate::wire::Shared;
+use crate::wire::history::WorkerInfo;
 pub(super) use health::Evidence;
 use health::Streak;
 use queue::Queue;

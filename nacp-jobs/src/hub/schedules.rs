@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::ScheduleInfo;
+use super::recurrence::HubSchedule;
 use crate::ids::JobId;
-use crate::record::is_default;
-use crate::schedule::HubSchedule;
+use crate::owner::record::is_default;
+use crate::wire::history::ScheduleInfo;
 
 /// A cursor that is further ahead was written under a wrong clock, and would stop the schedule until then. In milliseconds.
 const MAX_LEAD: u64 = 3 * 3_600_000;

@@ -19,9 +19,9 @@ use super::schedules::Cursor;
 use crate::effect::Effect;
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer};
-use crate::journal::Journal;
-use crate::log::{Log, MAX_BYTES};
-use crate::set::JobSet;
+use crate::owner::journal::Journal;
+use crate::owner::log::{Log, MAX_BYTES};
+use crate::owner::set::JobSet;
 use crate::wire::encode;
 use format::Meta;
 use keys::{

@@ -3,13 +3,12 @@
 use nacp_link::{Answer, JobAction};
 use nacp_proto::Payload;
 
+use super::digest::Digest;
 use super::keyed::Keyed;
-use crate::digest::Digest;
+use super::record::Verdict;
+use crate::failure::KEY_IN_USE;
 use crate::failure::{self, Failure};
-use crate::record::Verdict;
 use crate::wire::Mode;
-
-pub(crate) const KEY_IN_USE: &str = "key-in-use";
 
 /// What the owner has under a request's key. `J` names a job.
 pub(crate) enum Found<J> {

@@ -8,10 +8,10 @@ use nacp_proto::Payload;
 
 use crate::effect::Effect;
 use crate::failure::Failure;
-use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
-use crate::status::JobState;
+use crate::wire::history::JobStage;
+use crate::wire::status::JobState;
 use crate::wire::{Control, Ended, encode};
 
 /// How long an operator waits for a job to pause or end.

@@ -5,13 +5,13 @@ use nacp_proto::{Payload, Text};
 use serde::Deserialize;
 
 use super::access;
-use crate::argument;
-use crate::digest::Digest;
+use super::argument;
+use super::digest::Digest;
+use super::record::SubmissionId;
 use crate::failure;
 use crate::ids::{JobKey, is_key};
 use crate::io::Io;
-use crate::options::JobOptions;
-use crate::record::SubmissionId;
+use crate::wire::options::JobOptions;
 use crate::wire::{self, Mode, Resubmit, Submit};
 
 pub(crate) fn check_key(key: &str) -> Result<(), Answer> {

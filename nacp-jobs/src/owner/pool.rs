@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use super::set::{JobSet, Numbered};
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
-use crate::set::{JobSet, Numbered};
 
 /// Positions refreshed each time at the front of the queue, and further back.
 const FRONT: usize = 32;

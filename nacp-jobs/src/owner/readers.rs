@@ -30,7 +30,7 @@ pub(crate) struct Item {
 
 /// The end of a job, as its readers are to see it.
 #[derive(Debug, Clone)]
-pub(crate) struct Ending {
+pub(crate) struct Conclusion {
     pub(crate) answer: Answer,
     pub(crate) parts: u64,
     /// Marks a retained failure as reported once the response is acknowledged.
@@ -57,7 +57,7 @@ pub(crate) struct Reader {
     /// The number that the caller will give the next part.
     next_part: Option<u64>,
     items: VecDeque<(Item, Option<Charge>)>,
-    ending: Option<Box<Ending>>,
+    ending: Option<Box<Conclusion>>,
 }
 
 impl Reader {
@@ -356,7 +356,7 @@ impl Readers {
         true
     }
 
-    pub(crate) fn end(&mut self, id: ReaderId, ending: Ending) {
+    pub(crate) fn end(&mut self, id: ReaderId, ending: Conclusion) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };

@@ -3,7 +3,7 @@
 use nacp_link::Undelivered;
 
 use crate::effect::Outcome;
-use crate::mailbox::Interrupted;
+use crate::effect::mailbox::Interrupted;
 
 /// Which streams a job's handler uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

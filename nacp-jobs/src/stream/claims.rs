@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use nacp_proto::{Account, AppId, Charge};
 
 use super::budget::{Budget, MemoryMax};
-use super::ledger::Share;
+use super::holdings::Share;
 use super::receiver::LargeItem;
 use crate::ids::StreamOwner;
 use crate::io::{Alarm, Io, Timer};

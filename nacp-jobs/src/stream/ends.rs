@@ -105,7 +105,7 @@ impl Streams {
         if entry.pair.sender().unsent() / MIN_WINDOW > before / MIN_WINDOW
             && !MemoryMax(io.node.memory_max()).allows_late_charges(pairs)
         {
-            entry.account(&io.node, &mut self.ledger);
+            entry.account(&io.node, &mut self.holdings);
             written.is_writable = entry.has_room();
         }
         written.is_writable &= !entry.is_paused();
@@ -194,18 +194,18 @@ impl Streams {
         let entry = self.entries.change(owner).ok_or(StreamFailure::Closed)?;
         let read = entry
             .pair
-            .read(|| self.ledger.budget(&io.node, &entry.charges));
+            .read(|| self.holdings.budget(&io.node, &entry.charges));
         if read.is_pending()
             && let Some(window) = entry
                 .pair
-                .widen(|| self.ledger.budget(&io.node, &entry.charges))
+                .widen(|| self.holdings.budget(&io.node, &entry.charges))
             && let Some(route) = self.routes.get_mut(&entry.app)
         {
             route.handle_widened(window);
         }
         if entry.pair.has_segment() {
             // The next reader's grant depends on this one.
-            entry.account(&io.node, &mut self.ledger);
+            entry.account(&io.node, &mut self.holdings);
         }
         entry.is_reader_waiting = read.is_pending();
         if matches!(read, Poll::Ready(Err(_))) {

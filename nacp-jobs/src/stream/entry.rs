@@ -4,14 +4,14 @@ use nacp_link::{Answer, Node, Undelivered};
 use nacp_proto::AppId;
 
 use super::api::{StreamFailure, Streaming};
-use super::ledger::{Charges, Ledger};
+use super::holdings::{Charges, Holdings};
 use super::pair::{Pair, Verdict};
 use super::segment::End;
+use crate::effect::mailbox::Interrupted;
 use crate::effect::{Effect, Outcome};
 use crate::failure::Failure;
 use crate::ids::StreamOwner;
 use crate::io::{Alarm, Io};
-use crate::mailbox::Interrupted;
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -256,11 +256,11 @@ impl Entry {
     }
 
     /// Applies the present limits, and updates the charges.
-    pub(super) fn account(&mut self, node: &Node, ledger: &mut Ledger) {
+    pub(super) fn account(&mut self, node: &Node, holdings: &mut Holdings) {
         if let Some(link) = node.account_of(&self.app) {
-            ledger.assign(&mut self.charges, &self.app, link);
+            holdings.assign(&mut self.charges, &self.app, link);
             let native = node.native_of(&self.app).filter(|_| self.pair.is_open());
-            let max_unsent = ledger.budget(node, &self.charges).unsent();
+            let max_unsent = holdings.budget(node, &self.charges).unsent();
             self.pair
                 .set_limits(max_unsent, native.map(|it| it.max_message_bytes));
         } else {

@@ -13,11 +13,11 @@ use super::entry::{Calling, Entry, Role, Serving};
 use super::pair::Pair;
 use super::segment::Side;
 use super::{Command, Streams};
+use crate::effect::mailbox::Interrupted;
 use crate::effect::{Effect, Start};
 use crate::failure::Failure;
 use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::{DRAIN_CHECK, Io, Timer, after};
-use crate::mailbox::Interrupted;
 use crate::wire::{MAX_NUMBER, Opening};
 
 /// A caller that is still there should see its own timeout first. Releases up to 0.2.4 would report the response as a failure.
@@ -36,7 +36,7 @@ impl Streams {
     }
 
     pub(crate) fn has_room_for_call(&self, io: &Io) -> bool {
-        self.ledger.has_room_for_call(&io.node, self.calls)
+        self.holdings.has_room_for_call(&io.node, self.calls)
     }
 
     pub(crate) fn add_call(

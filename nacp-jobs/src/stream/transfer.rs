@@ -157,7 +157,7 @@ impl Streams {
     /// Returns the first grant for a stream from this app.
     pub(super) fn first_window(&mut self, io: &Io, app: &AppId) -> u64 {
         let widest = self.routes.get(app).map_or(0, |route| route.widest);
-        self.ledger.first_window(&io.node, app, widest)
+        self.holdings.first_window(&io.node, app, widest)
     }
 
     pub(super) fn transmit(&mut self, io: &mut Io, app: &AppId) {
@@ -302,7 +302,7 @@ impl Streams {
     }
 
     fn handle_dropped(&mut self, app: &AppId) {
-        self.ledger.handle_link_dropped(app);
+        self.holdings.handle_link_dropped(app);
         for owner in self.routes.remove(app).into_iter().flat_map(|it| it.turns) {
             if let Some(entry) = self.entries.change(owner) {
                 entry.has_turn = false;
@@ -337,7 +337,7 @@ impl Streams {
         };
         let role = self.entries.all.get(&last).map(|entry| &entry.role);
         let is_finished = matches!(role, Some(Role::Caller(calling)) if calling.is_finished);
-        if self.ledger.pairs_of(app) > usize::from(is_finished) {
+        if self.holdings.pairs_of(app) > usize::from(is_finished) {
             io.node.check_link(io.now, app);
         }
     }

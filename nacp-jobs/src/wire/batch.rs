@@ -5,8 +5,8 @@ use std::ops::Not;
 use nacp_proto::{MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
+use super::options::JobOptions;
 use super::{Mode, encode};
-use crate::options::JobOptions;
 
 /// The most jobs in one [`ADD`](super::ADD).
 pub(crate) const MAX_ADDED: usize = 1000;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::encode;
-use crate::history::JobRecord;
+use super::history::JobRecord;
 
 /// The refusal of a report whose attempt is not the current one.
 pub(crate) const SUPERSEDED: &str = "superseded";

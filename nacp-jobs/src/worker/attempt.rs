@@ -5,11 +5,11 @@ mod unsent_log;
 use nacp_link::{Refused, Settlement, Token, Undelivered, UserId};
 use nacp_proto::{AppId, Outcome, Payload, Text};
 
-use crate::decision::is_transient;
+use crate::calling::decision::is_transient;
 use crate::failure::Failure;
 use crate::ids::JobId;
 use crate::io::{Io, Outstanding, Purpose, Timer};
-use crate::record::Header;
+use crate::owner::record::Header;
 use crate::wire::{self, RESEND_DELAY, Report};
 use unsent_log::{Due, UnsentLog};
 

@@ -8,13 +8,13 @@ use nacp_proto::{AppId, Headers, MessageId, Payload, Text};
 use super::attempt::Attempt;
 use super::lifecycle::shutting_down;
 use super::state::State;
-use crate::digest::Digest;
+use crate::effect::mailbox::Mailbox;
 use crate::ids::{HandlerId, JobId, JobKey, RunId};
 use crate::io::Io;
-use crate::mailbox::Mailbox;
-use crate::owner::readers::{Ending, Readers};
+use crate::owner::digest::Digest;
+use crate::owner::readers::{Conclusion, Readers};
+use crate::owner::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
 use crate::owner::{access, users};
-use crate::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
 use crate::wire::{self, Opening, Status};
 
 /// Larger payloads have a receive buffer of their own.
@@ -177,7 +177,7 @@ impl Job {
     }
 
     /// Sends an attempt's next report. Returns its response once it has ended and has nothing left to report.
-    pub(super) fn report(&mut self, io: &mut Io, id: JobId) -> Option<Ending> {
+    pub(super) fn report(&mut self, io: &mut Io, id: JobId) -> Option<Conclusion> {
         let has_ended = matches!(self.state, State::Committing | State::Suspended);
         let detail = self.detail.as_deref_mut()?;
         let attempt = detail.attempt.as_mut()?;
@@ -185,7 +185,7 @@ impl Job {
         if attempt.send_report(io, id, &self.header, key, checkpoint, has_ended) || !has_ended {
             return None;
         }
-        Some(Ending {
+        Some(Conclusion {
             answer: detail
                 .answer
                 .as_deref()

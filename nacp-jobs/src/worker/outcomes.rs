@@ -14,16 +14,16 @@ use nacp_proto::AppId;
 use super::job::Job;
 use super::store::Store;
 use super::table::JobTable;
-use crate::clock::WallClock;
 use crate::config::Config;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Alarm, Io, Timer};
 use crate::owner::access;
 use crate::owner::admission::Found;
+use crate::owner::clock::WallClock;
 use crate::owner::keyed::Keyed;
-use crate::owner::readers::Ending;
-use crate::record::{FORMAT, Finished, Record, Summary, Unfinished, Verdict};
-use crate::uptime::{Ledger, Uptime};
+use crate::owner::readers::Conclusion;
+use crate::owner::record::{FORMAT, Finished, Record, Summary, Unfinished, Verdict};
+use crate::owner::uptime::{Boots, Uptime};
 use crate::wire::{Holding, Mode, detached};
 use retention::{Retained, Retention};
 
@@ -33,8 +33,8 @@ pub(super) struct Outcomes {
     retention_alarm: Alarm,
     uptime: Uptime,
     uptime_alarm: Alarm,
-    /// Whether the store may hold a ledger.
-    has_ledger: bool,
+    /// Whether the store may hold the boots.
+    has_boots: bool,
     period: Duration,
     max_count: usize,
     max_bytes: usize,
@@ -45,9 +45,9 @@ impl Outcomes {
         Self {
             retention: Retention::default(),
             retention_alarm: Alarm::default(),
-            uptime: Uptime::new(now, config.keep_results, Ledger::default(), []),
+            uptime: Uptime::new(now, config.keep_results, Boots::default(), []),
             uptime_alarm: Alarm::default(),
-            has_ledger: false,
+            has_boots: false,
             period: config.keep_results,
             max_count: config.max_results,
             max_bytes: config.max_result_bytes,
@@ -83,7 +83,7 @@ impl Outcomes {
         }
     }
 
-    pub(super) fn ending(&self, id: JobId) -> Option<Ending> {
+    pub(super) fn ending(&self, id: JobId) -> Option<Conclusion> {
         self.retention.get(id).map(Retained::ending)
     }
 
@@ -198,8 +198,8 @@ impl Outcomes {
         io.set(&mut self.retention_alarm, Timer::Retention, next);
         if !self.has_restored_outcomes() {
             io.set(&mut self.uptime_alarm, Timer::Uptime, None);
-            if std::mem::take(&mut self.has_ledger) {
-                store.save_ledger(None);
+            if std::mem::take(&mut self.has_boots) {
+                store.save_boots(None);
             }
         }
     }
@@ -258,23 +258,23 @@ impl Outcomes {
 
     // ---- uptime
 
-    pub(super) fn restore_uptime(&mut self, io: &Io, ledger: Ledger, records: &[(JobKey, Record)]) {
+    pub(super) fn restore_uptime(&mut self, io: &Io, boots: Boots, records: &[(JobKey, Record)]) {
         let outcomes = records.iter().filter_map(|(_, record)| match record {
             Record::Finished(job) => Some((job.summary.boot, job.summary.until)),
             Record::Unfinished(_) | Record::Unreadable(_) => None,
         });
-        self.uptime = Uptime::new(io.now, self.period, ledger, outcomes);
+        self.uptime = Uptime::new(io.now, self.period, boots, outcomes);
     }
 
     /// Begins to count, once all outcomes have been restored.
     pub(super) fn count_uptime(
         &mut self,
         io: &mut Io,
-        has_ledger: bool,
+        has_boots: bool,
         jobs: &JobTable,
         store: &mut Store,
     ) {
-        self.has_ledger = has_ledger;
+        self.has_boots = has_boots;
         let next = self.uptime.next_save(io.now);
         io.set(&mut self.uptime_alarm, Timer::Uptime, next);
         self.expire(io, jobs, store);
@@ -282,8 +282,8 @@ impl Outcomes {
 
     pub(super) fn save_uptime(&mut self, io: &mut Io, store: &mut Store) {
         if self.has_restored_outcomes() && store.is_open() {
-            store.save_ledger(Some(&self.uptime.ledger(io.now)));
-            self.has_ledger = true;
+            store.save_boots(Some(&self.uptime.boots(io.now)));
+            self.has_boots = true;
             let next = self.uptime.next_save(io.now);
             io.set(&mut self.uptime_alarm, Timer::Uptime, next);
         }

@@ -8,10 +8,10 @@ use nacp_proto::Payload;
 use super::attempt::Attempt;
 use super::job::Job;
 use super::table::JobTable;
+use crate::effect::mailbox::Interrupted;
 use crate::effect::{Effect, Start};
 use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::{Io, Purpose};
-use crate::mailbox::Interrupted;
 use crate::owner::readers::{Item, Readers, Receipt};
 
 #[derive(Debug, Default)]

@@ -10,9 +10,9 @@ use super::state::Input;
 use crate::effect::{Change, Effect};
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer};
-use crate::journal::{Journal, Waiter};
-use crate::record::{ABORTED, Field, Finished, Summary, UPTIME, entry_key};
-use crate::uptime::Ledger;
+use crate::owner::journal::{Journal, Waiter};
+use crate::owner::record::{ABORTED, Field, Finished, Summary, UPTIME, entry_key};
+use crate::owner::uptime::Boots;
 use crate::wire::encode;
 
 /// Writes nothing while it is closed, and nothing for a job that it does not [hold](Self::holds).
@@ -159,9 +159,9 @@ impl Store {
         }
     }
 
-    pub(super) fn save_ledger(&mut self, ledger: Option<&Ledger>) {
+    pub(super) fn save_boots(&mut self, boots: Option<&Boots>) {
         if let Some(journal) = &mut self.journal {
-            journal.put(UPTIME.to_vec(), ledger.map(encode));
+            journal.put(UPTIME.to_vec(), boots.map(encode));
         }
     }
 

@@ -8,15 +8,15 @@ use nacp_proto::{AppId, MessageId, Payload};
 
 use super::job::Job;
 use super::state::State;
-use crate::clock::WallClock;
 use crate::config::Config;
 use crate::ids::{JobId, JobKey, ReaderId};
 use crate::io::Io;
 use crate::owner::admission;
+use crate::owner::clock::WallClock;
 use crate::owner::index::KeyIndex;
 use crate::owner::readers::Readers;
-use crate::record::{FORMAT, Header, Unfinished};
-use crate::status::{JobInfo, JobState, is_listable};
+use crate::owner::record::{FORMAT, Header, Unfinished};
+use crate::wire::status::{JobInfo, JobState, is_listable};
 
 #[derive(Debug)]
 pub(super) struct JobTable {

@@ -7,12 +7,12 @@ use super::attempt::Attempt;
 use super::job::Job;
 use super::state::{Input, State, Stop};
 use crate::effect::Effect;
+use crate::effect::mailbox::Interrupted;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
 use crate::io::{Io, Purpose};
-use crate::mailbox::Interrupted;
-use crate::owner::readers::Ending;
-use crate::record::Verdict;
+use crate::owner::readers::Conclusion;
+use crate::owner::record::Verdict;
 
 impl Worker {
     /// Applies an input and those that follow from it at once. This is the only place where a job's state changes.
@@ -212,7 +212,7 @@ impl Worker {
                 let retained =
                     self.outcomes
                         .retain(io, key, *outcome, fresh, &self.jobs, &mut self.store);
-                let ending = Ending {
+                let ending = Conclusion {
                     answer,
                     parts,
                     reports: is_failure.then_some(Purpose::Report(retained)),

@@ -6,11 +6,11 @@ use std::time::Duration;
 use nacp_link::RunningId;
 use nacp_proto::{AppId, Headers, Payload, Text};
 
-use crate::digest::Digest;
 use crate::hub::job::blame::Company;
 use crate::hub::scheduler::Claim;
 use crate::io::Outstanding;
-use crate::log::Log;
+use crate::owner::digest::Digest;
+use crate::owner::log::Log;
 use crate::owner::readers::Item;
 
 #[derive(Debug)]

@@ -9,10 +9,10 @@ use nacp_proto::Text;
 use super::losses::Losses;
 use super::merge::merge;
 use super::stub::Outline;
-use crate::history::JobStage;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
-use crate::set::JobSet;
+use crate::owner::set::JobSet;
+use crate::wire::history::JobStage;
 pub(in crate::hub) use remembering::{Departure, Vacancy};
 
 /// The part of a batch that has one job name and one key scope, and so one set of permissions.
@@ -48,7 +48,7 @@ pub(in crate::hub) type Stages = [JobSet; 7];
 
 /// How the jobs have ended that another has waited for. The last that applies to a part applies to the batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::hub) enum Ending {
+pub(in crate::hub) enum BatchEnding {
     /// The hub has forgotten the whole batch.
     Unknown,
     Succeeded,
@@ -59,7 +59,7 @@ pub(in crate::hub) enum Ending {
 
 #[derive(Debug)]
 pub(in crate::hub) enum BatchEvent {
-    Ended(JobId, Ending),
+    Ended(JobId, BatchEnding),
     /// To be [forgotten](Batches::forget) after the next commit.
     Vacant(Vacancy),
 }
@@ -117,15 +117,15 @@ impl Members {
         self.renewed.range(later).next().is_some()
     }
 
-    fn ending(&self, order: u64) -> Ending {
+    fn ending(&self, order: u64) -> BatchEnding {
         let (has_lost, [_, missing]) =
             (self.losses.has_failure_before(order), self.losses.missing());
         if has_lost && missing > 0 {
-            Ending::Lost
+            BatchEnding::Lost
         } else if has_lost || self.has_older(order, is_unsuccessful) {
-            Ending::Unsuccessful
+            BatchEnding::Unsuccessful
         } else {
-            Ending::Succeeded
+            BatchEnding::Succeeded
         }
     }
 }
@@ -292,7 +292,7 @@ impl Batches {
     }
 
     fn release(&mut self, scoped: &Scoped, (order, id): (u64, JobId)) -> Option<BatchEvent> {
-        let mut ending = Ending::Unknown;
+        let mut ending = BatchEnding::Unknown;
         for (_, members) in self.in_scope(&scoped.0, scoped.1.as_ref()) {
             if members.has_older(order, |stage| !stage.is_finished()) {
                 return None;

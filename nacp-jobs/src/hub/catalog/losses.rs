@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::JobStage;
-use crate::record::is_default;
+use crate::owner::record::is_default;
+use crate::wire::history::JobStage;
 
 /// The most keys remembered of lost successes, and of other lost jobs. Each commit that changes them stores them all.
 const MAX_KEYS: usize = 4096;

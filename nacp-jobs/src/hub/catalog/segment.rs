@@ -15,11 +15,11 @@ use nacp_proto::{AppId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
 use super::stub::{Class, Outline, Stub, hash};
-use crate::history::AttemptEnd;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
 use crate::wire::encode;
+use crate::wire::history::AttemptEnd;
 
 pub(super) const CAPACITY: usize = 1024;
 

@@ -8,9 +8,9 @@ use nacp_proto::AppId;
 
 use super::merge::merge;
 use super::{Catalog, Job, Lookup, Outline, Unread};
-use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
-use crate::set::JobSet;
+use crate::owner::set::JobSet;
+use crate::wire::history::{JobQuery, JobStage};
 
 const DEFAULT_PAGE: usize = 100;
 pub(in crate::hub) const MAX_PAGE: usize = 1000;

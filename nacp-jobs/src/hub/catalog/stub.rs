@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hub::job::record::Record;
 use crate::ids::{JobId, JobKey};
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
 
 #[derive(Debug, Clone, Copy)]
 pub(in crate::hub) struct Stub {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::history::AttemptEnd;
 use crate::hub::config::HubJob;
 use crate::hub::scheduler::Evidence;
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
+use crate::wire::history::AttemptEnd;
 
 /// The losses without a checkpoint that make a job a suspect. One is usually a machine that died, whose jobs must not then
 /// resume one at a time.

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use nacp_proto::Text;
 use serde::{Deserialize, Serialize};
 
-use crate::record::is_default;
+use crate::owner::record::is_default;
 
 /// The batch after which a job runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::blame::Tally;
 use super::plan::{Dependency, Plan};
 use super::reservation::Reservation;
-use crate::digest::Digest;
 use crate::failure::Failure;
-use crate::history::{AttemptEnd, AttemptInfo, JobStage};
 use crate::hub::scheduler::{Needs, Ticket};
 use crate::ids::{JobId, JobKey};
-use crate::record::{SubmissionId, is_default};
+use crate::owner::digest::Digest;
+use crate::owner::record::{SubmissionId, is_default};
+use crate::wire::history::{AttemptEnd, AttemptInfo, JobStage};
 
 /// The attempts remembered for each job.
 const HISTORY: usize = 10;

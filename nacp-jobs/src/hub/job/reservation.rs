@@ -3,7 +3,7 @@
 use nacp_proto::AppId;
 use serde::{Deserialize, Serialize};
 
-use crate::record::is_default;
+use crate::owner::record::is_default;
 
 /// In milliseconds. A hub that has been frozen for longer may have been replaced, which only a commit reveals.
 const LIFETIME: u64 = 1000;

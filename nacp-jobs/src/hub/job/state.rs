@@ -1,8 +1,8 @@
 //! The states of a job at a hub, and the transitions between them. `state.table` lists them all.
 
 use super::record::Record;
-use crate::history::JobStage;
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
+use crate::wire::history::JobStage;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::hub) enum State {

@@ -11,8 +11,8 @@ use crate::hub::job::record::{Field, Record};
 use crate::hub::pending::Commit;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::options::JobOptions;
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
+use crate::wire::options::JobOptions;
 
 /// The most batches that one job is in, and the most while other jobs depend on them.
 const MAX_BATCHES: usize = 16;

@@ -8,7 +8,7 @@ use crate::io::Io;
 
 impl Ledger {
     pub(in crate::hub) fn save_uptime(&mut self, io: &mut Io) {
-        self.store.meta.uptime = Some(self.retention.ledger(io));
+        self.store.meta.uptime = Some(self.retention.boots(io));
         self.store.save_meta();
         self.retention.schedule_save(io);
     }

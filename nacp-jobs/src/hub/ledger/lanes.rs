@@ -6,10 +6,10 @@ use nacp_link::RunningId;
 use nacp_proto::{AppId, Signal};
 
 use super::Ledger;
+use crate::effect::mailbox::Mailbox;
 use crate::hub::deferred::{Lane, Missed, Task, Waiting};
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
 
 impl Ledger {

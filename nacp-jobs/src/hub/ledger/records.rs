@@ -18,9 +18,9 @@ use crate::hub::storage::Store;
 use crate::hub::storage::keys::Location;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::log::Log;
 use crate::owner::keyed::Keyed;
-use crate::record::Verdict;
+use crate::owner::log::Log;
+use crate::owner::record::Verdict;
 use crate::wire;
 
 /// The values that only `max_value_bytes` bounds.

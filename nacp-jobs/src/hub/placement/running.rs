@@ -4,16 +4,16 @@ use nacp_link::{Answer, RunningId, Token};
 use nacp_proto::Payload;
 
 use super::Placement;
-use crate::digest::Digest;
 use crate::hub::attempts::{Channel, Draft, PendingPart};
 use crate::hub::callers::Callers;
 use crate::hub::ledger::Ledger;
 use crate::hub::storage::format;
 use crate::ids::{JobId, ReaderId};
 use crate::io::Io;
-use crate::log::Log;
+use crate::owner::digest::Digest;
+use crate::owner::log::Log;
 use crate::owner::readers::{Item, Receipt};
-use crate::status::is_listable;
+use crate::wire::status::is_listable;
 use crate::wire::{self, Status, detached};
 
 /// A worker sends one part at a time. This only bounds one that does not.

@@ -4,12 +4,12 @@ use nacp_link::{Refused, Request};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
 
 use super::{Placement, Sent};
-use crate::decision::is_transient;
+use crate::calling::decision::is_transient;
+use crate::effect::mailbox::Mailbox;
 use crate::hub::attempts::{Channel, Kind};
 use crate::hub::ledger::Ledger;
 use crate::ids::JobId;
 use crate::io::{HubPurpose, Io, Purpose};
-use crate::mailbox::Mailbox;
 use crate::wire::{self, Assignment};
 
 impl Placement {

@@ -3,8 +3,6 @@
 use nacp_proto::{AppId, Payload, Text};
 
 use super::{Placement, SMALL_INPUTS};
-use crate::digest::Digest;
-use crate::history::{AttemptEnd, AttemptInfo};
 use crate::hub::attempts::{Attempt, Channel, Inputs, Mark};
 use crate::hub::clock::millis;
 use crate::hub::job::record::Record;
@@ -14,6 +12,8 @@ use crate::hub::pending::Commit;
 use crate::hub::scheduler::{Claim, Evidence, MAX_WAIT};
 use crate::ids::JobId;
 use crate::io::Io;
+use crate::owner::digest::Digest;
+use crate::wire::history::{AttemptEnd, AttemptInfo};
 
 impl Placement {
     /// Returns the next job to start, its worker, and whether that ends the name's turn at a shared slot.

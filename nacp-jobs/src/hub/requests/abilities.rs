@@ -4,9 +4,7 @@ use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Headers, Payload};
 
 use super::{batches, queries, ticks};
-use crate::argument::{self, decode};
 use crate::failure;
-use crate::history::{JobQuery, JobRecord, JobStage};
 use crate::hub::Hub;
 use crate::hub::catalog::{Job, Unread};
 use crate::hub::deferred::Unserved;
@@ -15,7 +13,10 @@ use crate::hub::pending::Commit;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
+use crate::owner::argument;
+use crate::owner::argument::decode;
 use crate::owner::controls::Operator;
+use crate::wire::history::{JobQuery, JobRecord, JobStage};
 use crate::wire::{
     self, Batches, Pause, ScheduleAction, ScheduleControl, Select, Selection, encode,
 };

@@ -4,26 +4,27 @@ use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
 
 use super::options;
-use crate::digest::Digest;
-use crate::history::JobStage;
+use crate::failure;
 use crate::hub::Hub;
 use crate::hub::catalog::{Job, Lookup, Unread};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
 use crate::hub::ledger::{Inherited, Ledger};
+use crate::hub::recurrence::HubSchedule;
 use crate::hub::rights::may_wait;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
-use crate::options::JobOptions;
 use crate::owner::access;
 use crate::owner::admission::{self, Admission, Found, Previous};
+use crate::owner::argument;
 use crate::owner::controls::Operator;
+use crate::owner::digest::Digest;
 use crate::owner::keyed::{Keyed, check_key};
-use crate::record::Verdict;
-use crate::schedule::HubSchedule;
+use crate::owner::record::Verdict;
+use crate::wire::history::JobStage;
+use crate::wire::options::JobOptions;
 use crate::wire::{self, Enqueue, Mode, derive_id, derived_key};
-use crate::{argument, failure};
 
 /// In the key of an `NApp.join`, precedes a job id.
 const BY_ID: &str = "NApp.id:";

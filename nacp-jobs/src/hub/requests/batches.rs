@@ -6,11 +6,10 @@ use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Headers, Payload};
 
 use super::{options, queries};
-use crate::argument::decode;
-use crate::batch::{JobResult, ResultPage};
+use crate::failure::KEY_IN_USE;
 use crate::failure::{self, Failure};
-use crate::history::{JobQuery, JobRecord};
 use crate::hub::Hub;
+use crate::hub::batch::{JobResult, ResultPage};
 use crate::hub::catalog::{Order, Unread};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
@@ -20,8 +19,9 @@ use crate::hub::rights::{is_countable, may_manage};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
-use crate::owner::admission::KEY_IN_USE;
+use crate::owner::argument::decode;
 use crate::owner::controls::Operator;
+use crate::wire::history::{JobQuery, JobRecord};
 use crate::wire::{Add, Added, AddedKey, MAX_ADDED};
 
 /// A page of results ends at so many jobs or bytes.

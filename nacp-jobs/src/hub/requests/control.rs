@@ -11,7 +11,7 @@ use crate::hub::pending::Commit;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::controls::{Operator, PendingControl};
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
 use crate::wire::Control;
 
 /// An operator's signal to a job.

@@ -6,16 +6,17 @@ use nacp_proto::AppId;
 use super::abilities::AbilityCall;
 use super::admission::key_of;
 use super::control::Command;
+use crate::failure;
 use crate::hub::Hub;
 use crate::hub::catalog::Unread;
 use crate::hub::deferred::{Lane, Task};
 use crate::hub::ledger::Ledger;
 use crate::io::Io;
 use crate::owner::access;
+use crate::owner::argument;
 use crate::owner::controls::Operator;
 use crate::owner::keyed::Keyed;
 use crate::wire::{self, Enqueue, Locate};
-use crate::{argument, failure};
 
 /// Beyond so many records, only the first task of each lane fetches any.
 const MAX_PREFETCHED: usize = 8192;

@@ -9,8 +9,8 @@ use crate::hub::Hub;
 use crate::hub::catalog::Group;
 use crate::hub::deferred::Unserved;
 use crate::io::Io;
-use crate::options::JobOptions;
 use crate::owner::access;
+use crate::wire::options::JobOptions;
 use crate::wire::{derive_id, encode};
 
 impl Hub {

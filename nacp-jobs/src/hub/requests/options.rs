@@ -15,8 +15,8 @@ use crate::hub::ledger::{Inherited, Ledger};
 use crate::hub::rights::{check_priority, may_see};
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::options::JobOptions;
 use crate::owner::access;
+use crate::wire::options::JobOptions;
 
 /// A longer delay, in milliseconds, waits for its date. A timer would shorten it.
 const MAX_TIMED_DELAY: u64 = 1 << 40;

@@ -6,9 +6,8 @@ use std::time::Instant;
 use nacp_link::{Answer, JobAction, RunningId};
 use nacp_proto::AppId;
 
-use crate::batch::BatchInfo;
-use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
 use crate::hub::Hub;
+use crate::hub::batch::BatchInfo;
 use crate::hub::catalog::{Job, MAX_PAGE, MAX_SCANNED, Order, Unread, history_window};
 use crate::hub::clock::millis;
 use crate::hub::job::state::State;
@@ -17,7 +16,8 @@ use crate::hub::rights::{may_list, may_see};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
-use crate::status::JobInfo;
+use crate::wire::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
+use crate::wire::status::JobInfo;
 use crate::wire::{self, Holding, Locate, Located};
 
 /// The largest integer that JavaScript represents exactly.

@@ -3,7 +3,6 @@
 use nacp_link::{Answer, Requested, RunningId};
 use nacp_proto::Payload;
 
-use crate::argument;
 use crate::failure::Failure;
 use crate::hub::Hub;
 use crate::hub::attempts::Draft;
@@ -13,8 +12,10 @@ use crate::hub::job::state::State;
 use crate::hub::pending::{Commit, LogReader, Read};
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::log::{self, MAX_BYTES};
+use crate::owner::argument;
 use crate::owner::controls::Operator;
+use crate::owner::log;
+use crate::owner::log::MAX_BYTES;
 use crate::wire::{self, Report, encode};
 
 impl Hub {

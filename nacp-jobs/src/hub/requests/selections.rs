@@ -4,7 +4,7 @@ use nacp_link::{Answer, JobAction};
 use nacp_proto::AppId;
 
 use super::queries;
-use crate::history::{JobQuery, JobStage};
+use crate::failure;
 use crate::hub::Hub;
 use crate::hub::catalog::{Job, MAX_SCANNED, Order, Outline};
 use crate::hub::deferred::Unserved;
@@ -14,9 +14,10 @@ use crate::hub::ledger::Ledger;
 use crate::hub::rights::{check_priority, is_countable, may_manage};
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::record::Verdict;
+use crate::owner::argument;
+use crate::owner::record::Verdict;
+use crate::wire::history::{JobQuery, JobStage};
 use crate::wire::{Action, Select, Selected};
-use crate::{argument, failure};
 
 /// The most jobs changed in one step.
 const MAX_APPLIED: u64 = 1000;

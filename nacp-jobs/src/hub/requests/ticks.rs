@@ -12,10 +12,10 @@ use crate::hub::catalog::{Job, Unread};
 use crate::hub::deferred::{Lane, Task, Unserved};
 use crate::hub::job::record::error_text;
 use crate::hub::ledger::Ledger;
+use crate::hub::recurrence::{HubSchedule, tick_key};
 use crate::hub::schedules::{Cursor, Entry};
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
-use crate::schedule::{HubSchedule, tick_key};
 
 impl Hub {
     pub(super) fn pause_schedule(&mut self, io: &Io, id: &str, is_paused: bool) {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
-use crate::rate::Rate;
+use crate::hub::rate::Rate;
 
 /// Timers fire a little late, which would cost a faster rate much of its speed. It makes up for so much lateness.
 const FAST_INTERVAL: i64 = 20_000;

@@ -8,7 +8,7 @@ use nacp_proto::Payload;
 use super::keys::{Location, MOVED_RECORDS, RECORDS, VALUES};
 use crate::hub::catalog::{SEGMENT_NUMBERS, Segment};
 use crate::ids::JobId;
-use crate::set::JobSet;
+use crate::owner::set::JobSet;
 
 /// Reading fewer records costs less than another scan.
 const MIN_SKIPPED: u64 = 128;

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use crate::failure::Failure;
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
-use crate::log::Log;
-use crate::uptime::Ledger;
+use crate::owner::log::Log;
+use crate::owner::uptime::Boots;
 
 pub(super) const FORMAT: u32 = 6;
 
@@ -61,7 +61,7 @@ pub(in crate::hub) struct Meta {
     pub(in crate::hub) owner: Option<AppId>,
     /// Releases up to 0.2.1 drop it and [`Record::boot`], which only extends retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(in crate::hub) uptime: Option<Ledger>,
+    pub(in crate::hub) uptime: Option<Boots>,
     /// A recent date at which the hub was running attempts that have a timeout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::hub) seen: Option<u64>,

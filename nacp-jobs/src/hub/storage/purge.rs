@@ -10,7 +10,7 @@ use crate::effect::Change;
 use crate::hub::catalog::{Group, Losses};
 use crate::hub::job::record::Field;
 use crate::ids::JobId;
-use crate::journal::Journal;
+use crate::owner::journal::Journal;
 use crate::wire::encode;
 
 /// The most expired and evicted jobs in one write.

@@ -10,7 +10,7 @@ use crate::effect::Effect;
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer, backoff};
-use crate::journal::{Journal, RETRY};
+use crate::owner::journal::{Journal, RETRY};
 
 /// A batch of reads ends once it has so many keys or bytes.
 const BATCH_KEYS: usize = 512;

@@ -8,8 +8,8 @@ use std::num::NonZeroU64;
 
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
-use crate::journal::SMALL;
-use crate::set::JobSet;
+use crate::owner::journal::SMALL;
+use crate::owner::set::JobSet;
 
 /// Jobs whose numbers are this close probably share a page.
 const NEAR: u64 = 4;

@@ -10,7 +10,7 @@ use crate::hub::job::state::State;
 use crate::hub::pending::Commit;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
 
 impl Hub {
     pub(in crate::hub) fn handle_batch_event(&mut self, io: &mut Io, event: BatchEvent) {

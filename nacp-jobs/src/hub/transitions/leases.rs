@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::AppId;
 
-use super::ending::NOT_STARTED;
+use super::diagnosis::NOT_STARTED;
 use crate::directory::Directory;
 use crate::hub::Hub;
 use crate::hub::job::state::State;

@@ -16,7 +16,7 @@ use crate::hub::ledger::DEADLINE_BATCH;
 use crate::hub::pending::Commit;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::record::Verdict;
+use crate::owner::record::Verdict;
 
 impl Hub {
     /// Applies an input. Returns whether it has had an effect.

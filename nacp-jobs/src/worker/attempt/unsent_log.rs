@@ -6,7 +6,8 @@
 use std::time::{Duration, Instant};
 
 use crate::io::after;
-use crate::log::{self, Log};
+use crate::owner::log;
+use crate::owner::log::Log;
 use crate::wire::Report;
 
 /// Text is reported once it is so old or so long.

@@ -3,17 +3,18 @@
 use nacp_link::{Answer, JobAction, Requested, Settlement};
 use nacp_proto::{AppId, Payload, Text};
 
-use crate::digest::Digest;
+use crate::failure;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
+use crate::owner::argument;
+use crate::owner::digest::Digest;
 use crate::owner::keyed::check_key;
 use crate::wire::{Assignment, Lease, Leased, detached};
 use crate::worker::Worker;
 use crate::worker::attempt::Attempt;
 use crate::worker::job::Job;
 use crate::worker::state::Input;
-use crate::{argument, failure};
 
 impl Worker {
     pub(super) fn admit_attempt(

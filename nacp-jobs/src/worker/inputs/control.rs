@@ -4,15 +4,15 @@ use nacp_link::{Answer, JobAction, Reason, RunningId, Settlement, Undelivered};
 use nacp_proto::{AppId, Outcome, Payload, Signal, Text};
 
 use crate::effect::Effect;
+use crate::effect::mailbox::{Interrupted, Mailbox};
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, ReaderId, RunId};
 use crate::io::{Io, Purpose, Timer};
-use crate::mailbox::{Interrupted, Mailbox};
 use crate::owner::access;
 use crate::owner::controls::{Operator, PendingControl};
-use crate::record::Field;
-use crate::status::JobInfo;
+use crate::owner::record::Field;
 use crate::wire::Control;
+use crate::wire::status::JobInfo;
 use crate::worker::Worker;
 use crate::worker::job::Job;
 use crate::worker::state::{Input, State};

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use nacp_link::Undelivered;
 
-use crate::digest::Digest;
 use crate::effect::Change;
 use crate::failure::Failure;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
-use crate::journal::Waiter;
-use crate::record::{self, FORMAT, Record, Unfinished};
+use crate::owner::digest::Digest;
+use crate::owner::journal::Waiter;
+use crate::owner::record;
+use crate::owner::record::{FORMAT, Record, Unfinished};
 use crate::worker::Worker;
 use crate::worker::job::Job;
 use crate::worker::state::{Input, State};
@@ -20,10 +21,10 @@ impl Worker {
     /// Takes over the contents of a store. Returns whether any job is unfinished.
     pub(crate) fn restore(&mut self, io: &mut Io, mut entries: Vec<(Vec<u8>, Vec<u8>)>) -> bool {
         self.store.open();
-        let ledger = record::take_ledger(&mut entries);
-        let (has_ledger, records) = (ledger.is_some(), record::read(entries));
+        let boots = record::take_boots(&mut entries);
+        let (has_boots, records) = (boots.is_some(), record::read(entries));
         self.outcomes
-            .restore_uptime(io, ledger.unwrap_or_default(), &records);
+            .restore_uptime(io, boots.unwrap_or_default(), &records);
         for (key, record) in records {
             match record {
                 Record::Unfinished(record) => self.restore_job(io, key, record),
@@ -44,7 +45,7 @@ impl Worker {
             }
         }
         self.outcomes
-            .count_uptime(io, has_ledger, &self.jobs, &mut self.store);
+            .count_uptime(io, has_boots, &self.jobs, &mut self.store);
         self.resume_restored(io);
         for (_, job) in self
             .jobs

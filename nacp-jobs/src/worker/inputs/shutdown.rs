@@ -2,9 +2,9 @@
 
 use nacp_link::{Token, Undelivered};
 
+use crate::effect::mailbox::Interrupted;
 use crate::failure;
 use crate::io::Io;
-use crate::mailbox::Interrupted;
 use crate::stream::Streaming;
 use crate::worker::Worker;
 use crate::worker::job::Job;

@@ -13,9 +13,9 @@ use crate::io::Purpose;
 use crate::owner::admission::Previous;
 use crate::owner::index::KeyIndex;
 use crate::owner::keyed::Keyed;
-use crate::owner::readers::Ending;
+use crate::owner::readers::Conclusion;
+use crate::owner::record::{Finished, SubmissionId, Verdict};
 use crate::owner::shares::Shares;
-use crate::record::{Finished, SubmissionId, Verdict};
 
 /// Submissions remembered after their outcomes have been discarded.
 const TOMBSTONES: usize = 16_384;
@@ -41,9 +41,9 @@ impl Retained {
         }
     }
 
-    pub(super) fn ending(&self) -> Ending {
+    pub(super) fn ending(&self) -> Conclusion {
         let summary = &self.record.summary;
-        Ending {
+        Conclusion {
             answer: self.answer(),
             parts: summary.parts,
             reports: (summary.verdict != Verdict::Succeeded).then_some(Purpose::Report(self.id)),

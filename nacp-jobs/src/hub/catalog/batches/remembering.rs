@@ -3,10 +3,10 @@
 use nacp_proto::Text;
 
 use super::{BatchEvent, Batches, Group, Scoped, groups_of};
-use crate::history::JobStage;
 use crate::hub::catalog::losses::{Empty, Losses, Standing};
 use crate::hub::catalog::stub::Outline;
 use crate::ids::JobId;
+use crate::wire::history::JobStage;
 
 /// The most keys of lost jobs that all batches together remember.
 const MAX_KEYS: usize = 1 << 20;
