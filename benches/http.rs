@@ -67,8 +67,13 @@ fn tls() -> (TlsAcceptor, TlsConnector) {
     let keys = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(keys.cert.der().clone()).unwrap();
-    let client = ClientConfig::builder().with_root_certificates(roots);
-    let server = ServerConfig::builder().with_no_client_auth();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let client = ClientConfig::builder_with_provider(Arc::clone(&provider));
+    let client = client.with_safe_default_protocol_versions().unwrap();
+    let client = client.with_root_certificates(roots);
+    let server = ServerConfig::builder_with_provider(provider);
+    let server = server.with_safe_default_protocol_versions().unwrap();
+    let server = server.with_no_client_auth();
     let server = server.with_single_cert(vec![keys.cert.into()], keys.signing_key.into());
     let (server, client) = (server.unwrap(), client.with_no_client_auth());
     (Arc::new(server).into(), Arc::new(client).into())

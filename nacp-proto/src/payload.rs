@@ -422,6 +422,26 @@ impl Payload {
         })
     }
 
+    /// Returns a field of a map without copying.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub fn field(&self, name: &str) -> Option<Self> {
+        let mut scanner = Scanner::new(self.as_cbor());
+        let map = scanner.head().ok().filter(|head| head.is(Major::Map))?;
+        let wanted = Self::new(name).ok()?;
+        let mut done = 0;
+        while scanner.more(map, done).ok()? {
+            let key = scanner.take_item(MAX_DEPTH).ok()?;
+            let value = scanner.take_item(MAX_DEPTH).ok()?;
+            if key == wanted.as_cbor() {
+                return Some(self.part(value));
+            }
+            done += 1;
+        }
+        None
+    }
+
     /// How many items the array has that this is, if its head says so.
     pub(crate) fn array_len(&self) -> Option<u64> {
         let head = Scanner::new(self.as_cbor()).head().ok()?;

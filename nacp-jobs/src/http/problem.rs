@@ -2,9 +2,10 @@
 
 use nacp_link::{ANSWER_LOST, Answer, is_handed_back};
 use nacp_proto::{Payload, Text};
-use serde::Deserialize;
 
 use crate::failure::{FAILED, Failure, KEY_IN_USE, REJECTED};
+
+const MAX_TEXT: usize = 4 << 10;
 
 /// Why a request has failed, as a problem document (RFC 9457) says it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,19 +24,20 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// Creates a problem without a value.
-    pub fn new(status: u16, reason: &str, detail: impl Into<String>) -> Self {
+    /// Creates a problem without a value. Its texts may quote the request, so they are cut off after 4 KiB.
+    pub fn new(status: u16, reason: &str, detail: impl AsRef<str>) -> Self {
+        let cut = |text: &str| text[..text.floor_char_boundary(MAX_TEXT)].to_owned();
         Self {
             status,
-            reason: Text::new(reason),
-            detail: detail.into(),
+            reason: Text::new(cut(reason)),
+            detail: cut(detail.as_ref()),
             value: None,
             allow: None,
         }
     }
 
     /// Refuses a request that cannot be read.
-    pub fn malformed(detail: impl Into<String>) -> Self {
+    pub fn malformed(detail: impl AsRef<str>) -> Self {
         Self::new(400, "malformed", detail)
     }
 
@@ -46,7 +48,7 @@ impl Problem {
     }
 
     /// Refuses a request that has not started, and may succeed later.
-    pub fn unavailable(detail: impl Into<String>) -> Self {
+    pub fn unavailable(detail: impl AsRef<str>) -> Self {
         Self::new(503, "limit-reached", detail)
     }
 
@@ -62,7 +64,8 @@ impl Problem {
         let is_safe = failure.is_unavailable && (is_repeatable || !is_handed_back(payload));
         let mut value = None;
         let status = match (why, failure.kind.as_deref()) {
-            ("limit-reached", _) => 429,
+            // A handler that has run may choose this reason too.
+            ("limit-reached", _) if is_repeatable || failure.is_unavailable => 429,
             _ if is_safe => 503,
             (REJECTED, None) if failure.is_shed => {
                 return Self::new(503, Failure::OVERLOADED, failure.error);
@@ -75,7 +78,8 @@ impl Problem {
             (FAILED, Some(Failure::EXPIRED)) => 410,
             (KEY_IN_USE, _) | (FAILED, Some(Failure::ABORTED | Failure::PERMANENT)) => 409,
             (FAILED, None) => {
-                value = payload.decode().ok().map(|Typed { value }| value);
+                // The method's own error (specification, 8.1.8).
+                value = payload.field("value");
                 if value.is_some() { 409 } else { 500 }
             }
             (FAILED | REJECTED, Some(_)) => 500,
@@ -108,12 +112,6 @@ impl Problem {
     pub fn answer_lost(why: impl std::fmt::Display) -> Self {
         Self::new(500, ANSWER_LOST, format!("cannot encode the answer: {why}"))
     }
-}
-
-/// The payload of a failure with a value (specification, 8.1.8).
-#[derive(Deserialize)]
-struct Typed {
-    value: Payload,
 }
 
 #[cfg(test)]

@@ -25,13 +25,14 @@ pub struct Visitor {
     /// The register or the request that has no response yet.
     pending: Option<(MessageId, Goal)>,
     is_dismissed: bool,
+    is_repeatable: bool,
 }
 
 /// What completes a pending message, unless an error does.
 #[derive(Debug)]
 enum Goal {
     Admission,
-    Outcome { has_key: bool },
+    Outcome,
     Acceptance,
     CommittedAbort,
 }
@@ -51,6 +52,7 @@ impl Visitor {
             outgoing: VecDeque::new(),
             pending: None,
             is_dismissed: false,
+            is_repeatable: true,
         };
         let native = Native {
             instance: Instance(random.to_be_bytes()),
@@ -97,9 +99,9 @@ impl Visitor {
         let (target, payload, goal) = match action {
             Action::Call => {
                 kind = RequestKind::Ability;
-                (name, argument, Goal::Outcome { has_key: false })
+                (name, argument, Goal::Outcome)
             }
-            Action::Run => (name, argument, Goal::Outcome { has_key: false }),
+            Action::Run => (name, argument, Goal::Outcome),
             Action::Submit {
                 key: given,
                 is_async,
@@ -115,7 +117,7 @@ impl Visitor {
                 });
                 let goal = match is_async {
                     true => Goal::Acceptance,
-                    false => Goal::Outcome { has_key: true },
+                    false => Goal::Outcome,
                 };
                 let target = Text::from_static(wire::RESUBMIT);
                 (target, Payload::array(&[mark, argument]), goal)
@@ -133,6 +135,7 @@ impl Visitor {
             let detail = "the headers that handlers receive must not exceed 8 KiB";
             return Err(Problem::new(431, "too-large", detail));
         }
+        self.is_repeatable = key.is_some();
         let id = self.send(Body::Request {
             kind,
             target: Some(target),
@@ -187,16 +190,19 @@ impl Visitor {
         self.is_dismissed
     }
 
+    /// Returns whether the client can repeat its HTTP request without running a handler twice.
+    pub const fn is_repeatable(&self) -> bool {
+        self.is_repeatable
+    }
+
     /// Returns the response for a link that has ended.
     pub fn lost(&self) -> Problem {
         let cause = "the server has stopped or is at a limit, or the admission has ended";
-        match self.pending {
-            Some((_, Goal::Outcome { has_key: false })) => {
-                let detail = format!("{cause}; the request may have been handled");
-                Problem::new(500, "peer-gone", detail)
-            }
-            _ => Problem::new(503, "peer-gone", cause),
+        if self.is_repeatable {
+            return Problem::new(503, "peer-gone", cause);
         }
+        let detail = format!("{cause}; the request may have been handled");
+        Problem::new(500, "peer-gone", detail)
     }
 
     fn handle_response(
@@ -207,15 +213,16 @@ impl Visitor {
         let is_ours = |(pending, _): &mut (MessageId, Goal)| *pending == response.parent_id;
         let (_, goal) = self.pending.take_if(is_ours)?;
         // The ACK marks a failure as reported, so it is only for one that the client receives.
-        if matches!(goal, Goal::Admission | Goal::Outcome { .. }) {
+        if matches!(goal, Goal::Admission | Goal::Outcome) {
             self.acknowledge(id);
         }
         let answer = match response.outcome {
             Outcome::Ok => Answer::ok(response.payload),
             Outcome::NotOk { why } => Answer::not_ok(why.unwrap_or_default(), response.payload),
         };
-        let is_repeatable = !matches!(goal, Goal::Outcome { has_key: false });
-        let problem = answer.why().map(|_| Problem::of(&answer, is_repeatable));
+        let problem = answer
+            .why()
+            .map(|_| Problem::of(&answer, self.is_repeatable));
         let is_outcome =
             response.is_joined.is_some() && !problem.as_ref().is_some_and(Problem::is_temporary);
         Some(match (goal, problem) {
@@ -226,8 +233,8 @@ impl Visitor {
             (Goal::Admission, Some(_)) => Err(Problem::unavailable(
                 "the server is at a limit, or cannot check the credential now",
             )),
-            (Goal::Outcome { .. }, None) => Ok(Reply::Result(answer.into_payload())),
-            (Goal::Outcome { .. }, Some(problem)) => Err(problem),
+            (Goal::Outcome, None) => Ok(Reply::Result(answer.into_payload())),
+            (Goal::Outcome, Some(problem)) => Err(problem),
             (_, Some(problem)) if !is_outcome => Err(problem),
             (Goal::Acceptance, _) => Ok(Reply::Accepted),
             (_, Some(problem)) if problem.reason == Failure::ABORTED => Ok(Reply::Accepted),
@@ -239,7 +246,7 @@ impl Visitor {
         let reached = self.pending.take_if(|(_, goal)| match goal {
             Goal::Acceptance => status.is_accepted,
             Goal::CommittedAbort => status.is_aborted,
-            Goal::Admission | Goal::Outcome { .. } => false,
+            Goal::Admission | Goal::Outcome => false,
         });
         reached.map(|_| Ok(Reply::Accepted))
     }

@@ -99,10 +99,10 @@ impl Door {
     /// or bodies must not use up its source's exemptions.
     pub(crate) fn claim_of_visit(&self, headers: &HttpHeaders, guess: impl Hash) -> Claim {
         let guess = self.key.hash_one(guess);
-        let client = match [headers.get("authorization"), headers.get("cookie")] {
-            [None, None] => guess,
-            token => self.key.hash_one(token),
-        };
+        let token = headers
+            .get("authorization")
+            .or_else(|| headers.get("cookie"));
+        let client = token.map_or(guess, |token| self.key.hash_one(token));
         Claim {
             app: guess,
             credential: guess,

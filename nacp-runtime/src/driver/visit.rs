@@ -44,8 +44,6 @@ pub struct Visit {
     account: Account,
     max_message_bytes: u64,
     max_result_bytes: u64,
-    /// Whether a request has passed the link, so that a handler may have run.
-    has_sent: bool,
     /// How long the HTTP client may neither send nor read.
     patience: Duration,
 }
@@ -96,7 +94,6 @@ impl Driver {
             account: Account::default(),
             max_message_bytes,
             max_result_bytes,
-            has_sent: false,
             patience: match waits.ack_timeout {
                 Duration::ZERO => Duration::MAX,
                 finite => finite,
@@ -139,7 +136,6 @@ impl Visit {
         };
         self.visitor.request(errand, argument, charge, headers)?;
         self.transmit()?;
-        self.has_sent = true;
         self.outcome().await
     }
 
@@ -162,8 +158,7 @@ impl Visit {
                 break;
             };
             let total = (bytes.len() + chunk.len()) as u64;
-            room.check_body(total)?;
-            room.charge.resize(total);
+            room.grow_body(total)?;
             bytes.extend_from_slice(&chunk);
         }
         tokio::select! {
@@ -176,21 +171,28 @@ impl Visit {
     /// Converts a result, a progress update or an error's value, within the link's limits.
     pub async fn json_of(&mut self, payload: Payload) -> Result<Vec<u8>, Problem> {
         let room = self.room(self.max_result_bytes);
-        let mut writing = pin!(room.write(payload, !self.has_sent));
-        // The link must answer heartbeats meanwhile.
+        let writing = room.write(payload, self.visitor.is_repeatable());
         tokio::select! {
             biased;
-            json = &mut writing => json,
-            _ = self.outcome() => writing.await,
+            json = writing => json,
+            () = self.evicted() => Err(self.visitor.lost()),
         }
     }
 
     fn room(&self, limit: u64) -> Room {
-        Room {
-            driver: Arc::clone(&self.driver),
-            app: self.visitor.app().clone(),
-            charge: self.account.charge(0),
+        Room::new(
+            &self.driver,
+            self.visitor.app(),
+            self.account.charge(0),
             limit,
+        )
+    }
+
+    /// Serves the link until it is dropped. A shutdown does not count, since it is no reason to give a response up.
+    async fn evicted(&mut self) {
+        while self.outcome().await.is_ok() {}
+        if self.visitor.is_dismissed() {
+            std::future::pending().await
         }
     }
 
@@ -209,10 +211,9 @@ impl Visit {
                 }
                 Some(())
             };
-            let evicted = async { self.outcome().await.is_err() && !self.visitor.is_dismissed() };
             tokio::select! {
                 _ = sending => {}
-                true = evicted => {}
+                () = self.evicted() => {}
             }
         });
         stream::try_unfold(

@@ -179,6 +179,42 @@ async fn a_user_at_the_memory_limit_gets_no_large_progress() {
 }
 
 #[tokio::test]
+async fn a_failure_has_a_short_detail_and_asks_for_no_retry_once_its_handler_has_run() {
+    let quote = async |text: String| Err::<(), _>(HandlerError::failed(text));
+    let limit =
+        async |(): ()| Err::<(), _>(HandlerError::custom("limit-reached", nacp::Payload::null()));
+    let site = Site::start(|it| it.ability("quote", quote).ability("limit", limit)).await;
+    let long = site
+        .post("quote", format!("\"x{}\"", "é".repeat(MIB)))
+        .send()
+        .await;
+    let detail = format!("x{}", "é".repeat(2047));
+    assert_eq!(long.problem(500, "processor-failed")["detail"], detail);
+    site.post("limit", "")
+        .send()
+        .await
+        .problem(409, "limit-reached");
+}
+
+#[tokio::test]
+async fn results_that_grow_as_json_and_are_never_read_stay_within_the_memory_limit() {
+    const MAX: u64 = 256 * MIB as u64;
+    let zeros = async |bytes| Ok::<_, HandlerError>("\0".repeat(bytes));
+    let site = Site::start(|it| it.ability("zeros", zeros).memory_max(MAX)).await;
+    // Together they take 60 MiB as CBOR, and 360 MiB as JSON.
+    let mut unread = Vec::new();
+    for _ in 0..12 {
+        unread.push(site.post("zeros", 5 * MIB).start().await);
+    }
+    for connection in &unread {
+        within("a response", connection.peek(&mut [0]))
+            .await
+            .unwrap();
+        assert!(site.app.info().memory < MAX);
+    }
+}
+
+#[tokio::test]
 async fn a_shed_job_starts_when_it_is_repeated() {
     let is_busy = AtomicBool::new(true);
     let shed_once = move |request: Incoming| {
