@@ -151,6 +151,14 @@ impl Failure {
         payload.decode().unwrap_or_default()
     }
 
+    /// Returns whether the same request would fail again. Callers, watches, spools and hubs all decide by this.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub fn is_permanent(&self) -> bool {
+        self.is(Self::PERMANENT) || self.is(Self::BAD_ARGUMENT)
+    }
+
     /// Returns whether repeating an idempotent request may succeed.
     pub(crate) fn is_temporary(&self) -> bool {
         self.is_unavailable || self.is(nacp_link::ANSWER_LOST)

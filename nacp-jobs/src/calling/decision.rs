@@ -143,6 +143,7 @@ fn job(intent: Intent, ending: Ending) -> Decision {
         | Cause::LimitReached
         | Cause::AnswerLost
         | Cause::Refused
+        | Cause::BadArgument
         | Cause::Permanent
         | Cause::Aborted
         | Cause::WrongForm
@@ -205,6 +206,8 @@ fn watch(kind: Kind, cause: Cause) -> Decision {
         Cause::Declined | Cause::Expired | Cause::Refused | Cause::Failed | Cause::Aborted => {
             is_persistent
         }
+        // The only permanent failure that is repeated: an unattended watch outlasts the release that cannot read its argument.
+        Cause::BadArgument => is_persistent,
         Cause::Timeout
         | Cause::Undeliverable
         | Cause::Succeeded

@@ -136,11 +136,9 @@ impl RequestError {
     /// Returns whether the same request would fail again: the handler's error is [permanent](crate::HandlerError::permanent), the
     /// handler cannot read the argument, or the message is too large.
     pub fn is_permanent(&self) -> bool {
-        let kind = self.rejection().and_then(|it| it.failure()?.kind);
-        matches!(
-            kind.as_deref(),
-            Some(Failure::PERMANENT | Failure::BAD_ARGUMENT)
-        ) || self.undelivered() == Some(Undelivered::TooLarge)
+        let failure = self.rejection().and_then(Rejection::failure);
+        failure.is_some_and(|it| it.is_permanent())
+            || self.undelivered() == Some(Undelivered::TooLarge)
     }
 
     /// Returns the reason if the request ended without a response.

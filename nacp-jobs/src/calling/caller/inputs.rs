@@ -1,6 +1,7 @@
 //! The events and timers that an endpoint passes to its caller.
 
 use std::fmt::Debug;
+use std::time::Instant;
 
 use nacp_proto::Text;
 
@@ -139,11 +140,14 @@ impl CallerInputs for Caller {
         let Some(call) = self.calls.get(&id) else {
             return;
         };
-        let deadlines = [call.deadlines.timeout, call.deadlines.away];
-        match deadlines.map(|deadline| deadline.is_some_and(|at| at <= io.now)) {
-            [true, _] => self.finish(io, id, call.outcome_at_deadline(outage)),
-            [_, true] => self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone)),
-            _ => self.apply(io, id, Input::Resubmit),
+        let has_passed = |deadline: Option<Instant>| deadline.is_some_and(|at| at <= io.now);
+        if has_passed(call.deadlines.timeout) {
+            self.finish(io, id, call.outcome_at_deadline(outage));
+        } else if has_passed(call.deadlines.away) {
+            self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone));
+        } else {
+            // The call's only other deadline is the end of its backoff.
+            self.apply(io, id, Input::Resubmit);
         }
     }
 

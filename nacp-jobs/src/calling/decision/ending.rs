@@ -60,8 +60,10 @@ pub(crate) enum Cause {
     LimitReached,
     /// The handler's response could not be delivered.
     AnswerLost,
-    /// Any other refusal, such as for a permission or a bad argument.
+    /// Any other refusal, such as for a permission.
     Refused,
+    /// The handler cannot read the argument. That is permanent, as long as the app is not replaced.
+    BadArgument,
     /// The handler has failed or panicked.
     Failed,
     /// The handler has failed, and says that no retry can succeed.
@@ -161,7 +163,8 @@ impl Cause {
             FailureClass::NotFound => Self::NotFound,
             FailureClass::Expired => Self::Expired,
             FailureClass::Aborted => Self::Aborted,
-            FailureClass::Failed if failure.is(Failure::PERMANENT) => Self::Permanent,
+            FailureClass::Failed if failure.is_permanent() => Self::Permanent,
+            FailureClass::Refused if failure.is_permanent() => Self::BadArgument,
             FailureClass::Failed | FailureClass::Panicked => Self::Failed,
             FailureClass::Refused if is_declined(why, &failure) => Self::Declined,
             FailureClass::Refused if why == Some("limit-reached") => Self::LimitReached,

@@ -31,6 +31,7 @@ const ENDINGS: &[(Cause, &[Started])] = {
         (Cause::LimitReached, &[Maybe]),
         (Cause::AnswerLost, &[Yes]),
         (Cause::Refused, &[Maybe, Yes]),
+        (Cause::BadArgument, &[Maybe]),
         (Cause::Failed, &[Yes]),
         (Cause::Permanent, &[Yes]),
         (Cause::Aborted, &[Maybe, Yes]),

@@ -97,9 +97,7 @@ impl Hub {
             let cause = match class {
                 None => Cause::Succeeded,
                 Some(FailureClass::Aborted) => Cause::Aborted,
-                Some(_) if failure.is(Failure::BAD_ARGUMENT) || failure.is(Failure::PERMANENT) => {
-                    Cause::Hopeless
-                }
+                Some(_) if failure.is_permanent() => Cause::Hopeless,
                 Some(_)
                     if failure.is(Failure::TIMED_OUT) && self.ledger.timeout_of(id).is_some() =>
                 {

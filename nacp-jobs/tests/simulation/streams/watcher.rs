@@ -183,6 +183,21 @@ fn one_that_keeps_trying_reopens_after_every_error_that_is_not_permanent() {
 }
 
 #[test]
+fn a_bad_argument_is_the_only_permanent_failure_after_which_it_keeps_trying() {
+    for (why, kind, delay) in [
+        ("processor-rejected", Failure::BAD_ARGUMENT, Some(50)),
+        ("processor-failed", Failure::PERMANENT, None),
+    ] {
+        assert!(Failure::new("").of_kind(kind).is_permanent());
+        let outcome = refusal(why, Some(kind));
+        assert_eq!(Watch::new(0).finish(&outcome), None);
+        let mut watch = Watch::new(0);
+        watch.watcher.keep_trying();
+        assert_eq!(watch.finish(&outcome), delay);
+    }
+}
+
+#[test]
 fn it_avoids_the_last_64_servers_that_have_failed_since_a_value() {
     let server = |n| AppId::new(format!("s{n}")).unwrap();
     let mut watcher = Watch::new(0).watcher;

@@ -52,7 +52,8 @@ impl<T, E> Watch<T, E> {
     /// method, or an abort. Use it in a program that runs unattended, as on a device.
     ///
     /// [`recv`](Self::recv) does not return such an error. A warning is logged when the cause changes. An error that is
-    /// [permanent](HandlerError::permanent) still ends the watch, as does its [`timeout`](Self::timeout).
+    /// [permanent](HandlerError::permanent) still ends the watch, as does its [`timeout`](Self::timeout). An argument that the server
+    /// cannot read does not, although [`is_permanent`](crate::RequestError::is_permanent) holds for it: the next release may read it.
     ///
     /// It applies to all clones, and also to a watch that is already open. It does not revive one that has ended.
     #[doc(alias("forever", "retry"))]
