@@ -3,6 +3,7 @@
 
 mod calling;
 mod config;
+mod decision;
 mod directory;
 mod effect;
 mod endpoint;

@@ -1,7 +1,7 @@
 //! The open connections. They carry out the node's transmits, and report back what has been written.
 
+pub(crate) mod fabric;
 pub(crate) mod peer;
-pub(crate) mod refusals;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};

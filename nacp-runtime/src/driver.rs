@@ -4,41 +4,17 @@
 //! effects is a [`Driver::feed`]: it locks, gives the endpoint an input, routes the [`effects`] to the parts, unlocks, and does the
 //! [`deferred`] work. Permission checks are the only user code that runs under the lock.
 //!
-//! The other modules here are the public operations and the tasks. The parts are outside, and cannot reach the driver.
+//! Each other folder of the crate has the parts for one job, and the operations and tasks that use them. No part can reach the driver.
 
-mod accept;
-mod backstop;
-mod call;
-mod cancelling;
-mod client;
-mod connection;
-mod deferred;
-mod dial;
+pub(crate) mod backstop;
+pub(crate) mod connection;
+pub(crate) mod deferred;
 mod effects;
-mod emit;
-mod fabric;
-mod forever;
-mod handler;
-mod handlers;
-mod hub;
-mod inspect;
-mod invocation;
-mod login;
-#[cfg(feature = "metrics")]
-mod metrics;
-mod middleware;
-mod options;
-mod request;
-mod revoke;
-mod send;
-mod serve;
+mod flush;
+pub(crate) mod options;
 mod shutdown;
-mod store;
-mod stream;
-mod subscribe;
 mod timer;
-#[cfg(feature = "http")]
-mod visit;
+pub(crate) mod waits;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -56,95 +32,88 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::budget::Evicting;
+use crate::accepting::refusals::Refusals;
+use crate::client::Route;
 use crate::clock::now;
-use crate::connections::{Connections, refusals::Refusals};
-use crate::dialler::Dialler;
-use crate::encodings::Encodings;
+use crate::connections::Connections;
+use crate::connections::fabric::Arrivals;
+use crate::dialling::dialler::Dialler;
 use crate::events::Value;
+use crate::events::emit;
+use crate::events::observers::Observers;
+use crate::events::observers::links::Watches;
+use crate::events::observers::notices::Notices;
+use crate::events::observers::remotes::{Audience, Remotes};
+use crate::executor::budget::Evicting;
 use crate::executor::{scheduler::Scheduler, start_order::StartOrder};
-use crate::flush::Flusher;
-use crate::mutex::Mutex;
-use crate::observers::remotes::{Audience, Remotes};
-use crate::observers::{Observers, links::Watches, notices::Notices};
+#[cfg(feature = "metrics")]
+use crate::monitor::metrics;
 use crate::pending::Pending;
-use crate::serving::{Serving, handlers::Handlers};
-use crate::waits::Waits;
+use crate::serving::Serving;
+use crate::serving::registration::{self, Registration};
+use crate::serving::table::Handlers;
+use crate::stream::encodings::Encodings;
+use crate::sync::mutex::Mutex;
 use backstop::Backstop;
-pub use call::Call;
-pub use client::{
-    DetachedCall, Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Resume, Route, Source,
-    Upload, Watch, resume,
-};
 use deferred::Deferred;
-pub use fabric::{Arrivals, Fabric};
-pub use handler::Handler;
-pub use handlers::Registration;
-pub use invocation::Invocation;
-pub use middleware::{HandlerKind, Incoming, Middleware};
-pub use options::Options;
-pub use request::QueuedRequest;
+use flush::Flusher;
+use options::Options;
 use shutdown::{Held, RuntimeGuard};
-pub use stream::{
-    StreamReader, StreamWriter, byte_writer::ByteWriter, receiver::Receiver, sender::Sender,
-};
-pub use subscribe::EventStream;
-#[cfg(feature = "http")]
-pub use visit::Visit;
+use waits::Waits;
 
 /// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate), or its runtime shuts down.
 pub struct Driver {
     state: Mutex<State>,
-    app: AppId,
+    pub(crate) app: AppId,
     instance: Instance,
-    options: Options,
-    waits: Waits,
-    bus: EventBus<Value>,
+    pub(crate) options: Options,
+    pub(crate) waits: Waits,
+    pub(crate) bus: EventBus<Value>,
     /// Whether remote apps hold subscriptions here.
-    remotes: Arc<Audience>,
-    evicting: Evicting,
-    encodings: Encodings,
-    refusals: Refusals,
-    held: Mutex<Held>,
+    pub(crate) remotes: Arc<Audience>,
+    pub(crate) evicting: Evicting,
+    pub(crate) encodings: Encodings,
+    pub(crate) refusals: Refusals,
+    pub(crate) held: Mutex<Held>,
     /// See [`Route::shared`].
-    route: Mutex<Weak<Route>>,
+    pub(crate) route: Mutex<Weak<Route>>,
     #[cfg(feature = "metrics")]
-    published: metrics::Published,
+    pub(crate) published: metrics::Published,
     timer: Notify,
     flush: Notify,
     backstop: Backstop,
-    members_changed: Notify,
+    pub(crate) members_changed: Notify,
     /// Notified when the network or the credentials change, which ends every wait between two attempts.
-    network: Notify,
+    pub(crate) network: Notify,
     /// A copy of the node's login, so that making a request needs no lock.
-    login: AtomicU64,
+    pub(crate) login: AtomicU64,
     /// Whether any kind of shutdown has begun.
-    is_draining: AtomicBool,
+    pub(crate) is_draining: AtomicBool,
     /// Notified when a shutdown begins, and after every input while the app drains.
-    calls_changed: Notify,
-    scheduler: Scheduler,
+    pub(crate) calls_changed: Notify,
+    pub(crate) scheduler: Scheduler,
     /// The tasks that end with the node.
-    tasks: TaskTracker,
-    ended: CancellationToken,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) ended: CancellationToken,
     /// Cancelled when no handler is waited for any more, because they have returned or the runtime has dropped them.
     released: CancellationToken,
 }
 
 /// What the lock guards.
-struct State {
-    endpoint: Endpoint,
-    connections: Connections,
-    dialler: Dialler,
-    pending: Pending,
-    handlers: Handlers<Driver>,
-    serving: Serving,
+pub(crate) struct State {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) connections: Connections,
+    pub(crate) dialler: Dialler,
+    pub(crate) pending: Pending,
+    pub(crate) handlers: Handlers<Driver>,
+    pub(crate) serving: Serving,
     start_order: StartOrder<Driver>,
-    observers: Observers,
-    flusher: Flusher,
+    pub(crate) observers: Observers,
+    pub(crate) flusher: Flusher,
 }
 
 /// When the effects of an input are carried out. Waiting lets many messages share one system call.
-enum Flush<'a> {
+pub(crate) enum Flush<'a> {
     /// Before `feed` returns.
     Now,
     /// As `Now`, but a busy connection's write is left to its writer task.
@@ -158,7 +127,7 @@ enum Flush<'a> {
 }
 
 impl State {
-    const fn node(&mut self) -> &mut Node {
+    pub(crate) const fn node(&mut self) -> &mut Node {
         self.endpoint.node_mut()
     }
 }
@@ -181,7 +150,7 @@ impl Driver {
         }
         let (notices, pending_notices) = Notices::new();
         let (remotes, mut table) = (Arc::default(), Handlers::new());
-        handlers::register(
+        registration::register(
             &mut table,
             &mut endpoint,
             now(),
@@ -247,7 +216,7 @@ impl Driver {
     }
 
     /// Spawns a task that is cancelled when the node ends.
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         // Unboxed, it would be stored twice in the wrapper, which would be compiled for each task.
         let task: BoxFuture<'static, ()> = Box::pin(task);
         self.spawn_tracked(self.ended.clone().run_until_cancelled_owned(task).map(drop));
@@ -259,7 +228,7 @@ impl Driver {
     }
 
     /// Spawns a task that termination waits for.
-    fn spawn_tracked(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn_tracked(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.scheduler
             .spawn_wakeable(Box::pin(self.tasks.track_future(task)));
     }
@@ -270,14 +239,14 @@ impl Driver {
         self.calls_changed.notify_waiters();
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
     /// Gives the endpoint an input, and has its effects carried out.
     // Out of line, so that a profile shows how much runs under the lock.
     #[inline(never)]
-    fn feed<R>(
+    pub(crate) fn feed<R>(
         self: &Arc<Self>,
         flush: Flush<'_>,
         input: impl FnOnce(&mut State, Instant) -> R,
@@ -292,12 +261,17 @@ impl Driver {
     }
 
     /// The usual [`feed`](Self::feed), for a caller that may compute afterwards.
-    fn drive<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
+    pub(crate) fn drive<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
         self.scheduler.hand_off(|| self.feed(Flush::Soon, input))
     }
 
     #[inline]
-    fn unlock(self: &Arc<Self>, mut state: MutexGuard<'_, State>, now: Instant, flush: Flush<'_>) {
+    pub(crate) fn unlock(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, State>,
+        now: Instant,
+        flush: Flush<'_>,
+    ) {
         // A caller outside the runtime must not depend on a task being scheduled.
         let is_task = || tokio::task::try_id().is_some();
         let mut deferred = match flush {

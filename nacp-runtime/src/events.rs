@@ -1,3 +1,7 @@
+pub(crate) mod emit;
+pub(crate) mod observers;
+mod report;
+
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,8 +13,7 @@ use nacp_link::Report;
 use nacp_proto::{Payload, PayloadReadError};
 use serde::de::DeserializeOwned;
 
-use crate::queue::{Counted, ItemQueue};
-use crate::report;
+use crate::sync::queue::{Counted, ItemQueue};
 
 /// The value of a local event: a payload, or a report about the node.
 #[derive(Clone)]

@@ -4,9 +4,12 @@
 //! waits in its caller's [`queue`], and gets its first poll from [`dispatch`]. If it has not finished then, it continues in a
 //! [`shared_task`] or in one of its own. The [`scheduler`] and the [`watchdog`] keep a long poll from delaying other work.
 
+pub(crate) mod budget;
 pub(crate) mod dispatch;
+mod gate;
 pub(crate) mod pace;
 pub(crate) mod queue;
+pub(crate) mod run;
 pub(crate) mod scheduler;
 mod shared_task;
 pub(crate) mod start_order;
@@ -21,8 +24,8 @@ use futures_util::future::BoxFuture;
 use nacp_link::Answer;
 use nacp_proto::Payload;
 
-use crate::run::Run;
 use pace::Pace;
+use run::Run;
 use scheduler::Scheduler;
 
 /// The results of handlers that have returned.

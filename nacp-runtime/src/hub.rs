@@ -1,5 +1,7 @@
 //! A hub's store before the app runs: taking it over, checking its owner and loading it.
 
+pub(crate) mod running;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::mutex::Mutex;
+use crate::sync::mutex::Mutex;
 
 /// The records loaded with one scan.
 const PAGE: usize = 16_384;

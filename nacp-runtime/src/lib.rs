@@ -1,56 +1,50 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
-mod address;
-mod budget;
+mod accepting;
+mod calling;
+mod client;
 mod clock;
 mod compat;
-mod connect_error;
 mod connections;
-mod dialler;
+mod dialling;
 mod driver;
-mod encodings;
 mod error;
 mod events;
 mod executor;
-mod flush;
-mod gate;
+#[cfg(feature = "http")]
+mod http;
 mod hub;
 mod machine;
-mod mutex;
+mod monitor;
 mod name;
-mod observers;
 mod pending;
-mod per_caller;
 mod policy;
-mod queue;
-mod reconnect;
-mod report;
-mod rights;
-mod run;
 mod serving;
-mod waits;
-mod wakes;
-mod watched;
+mod stream;
+mod sync;
 
-pub use address::IntoAppId;
-pub use budget::{cooperate, cooperate_on_error};
+pub use calling::call::Call;
+pub use calling::request::QueuedRequest;
+pub use calling::subscribe::EventStream;
+pub use client::address::IntoAppId;
+pub use client::{
+    DetachedCall, Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Resume, Route, Source,
+    Upload, Watch, resume,
+};
 pub use clock::{now, wall_clock};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
 pub use compat::Jitter;
-pub use connect_error::{ConnectError, CredentialError};
-pub use dialler::attempt::Dial;
-pub use dialler::supplier::Supplier;
-#[cfg(feature = "http")]
+pub use connections::fabric::{Arrivals, Fabric};
+pub use dialling::dialler::attempt::Dial;
+pub use dialling::dialler::supplier::Supplier;
+pub use dialling::error::{ConnectError, CredentialError};
+pub use dialling::reconnect::Reconnect;
+pub use driver::Driver;
+pub use driver::options::Options;
 #[doc(hidden)]
-pub use driver::Visit;
-pub use driver::{
-    Arrivals, ByteWriter, Call, DetachedCall, Download, Driver, EventStream, Fabric, Handler,
-    HandlerKind, Incoming, Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall,
-    OutgoingJob, QueuedRequest, Receiver, Registration, Resume, Route, Sender, Source,
-    StreamReader, StreamWriter, Upload, Watch, resume,
-};
+pub use driver::waits::Waits;
 pub use error::checkpoint::CheckpointError;
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};
 pub use error::handler::HandlerError;
@@ -58,16 +52,25 @@ pub use error::request::{Rejection, RequestError, response_result, settled_resul
 pub use error::send::SendError;
 pub use error::stream::StreamError;
 pub use error::typed::{CallError, ServiceError, Untyped};
+pub use events::observers::links::LinkWatch;
 pub use events::{Events, NodeEvent, Value};
+pub use executor::budget::{cooperate, cooperate_on_error};
+#[cfg(feature = "http")]
+#[doc(hidden)]
+pub use http::Visit;
 pub use hub::Hub;
 pub use machine::system_memory;
 pub use name::ReservedId;
-pub use observers::links::LinkWatch;
 pub use pending::inbox::{CallStatus, Item};
 pub use policy::admission::{Admission, AdmissionPolicy};
 pub use policy::builtin::{Allowlist, Certificates, Users};
+pub use policy::rights::deny_on_panic;
 pub use policy::{Applicant, RegisterPolicy};
-pub use reconnect::Reconnect;
-pub use rights::deny_on_panic;
-#[doc(hidden)]
-pub use waits::Waits;
+pub use serving::handler::Handler;
+pub use serving::invocation::Invocation;
+pub use serving::middleware::{HandlerKind, Incoming, Middleware};
+pub use serving::registration::Registration;
+pub use stream::byte_writer::ByteWriter;
+pub use stream::receiver::Receiver;
+pub use stream::sender::Sender;
+pub use stream::{StreamReader, StreamWriter};

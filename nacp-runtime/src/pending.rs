@@ -5,13 +5,14 @@ pub(crate) mod inbox;
 pub(crate) mod streams;
 pub(crate) mod subscriptions;
 pub(crate) mod wait_queue;
-pub(crate) mod waiters;
 mod watches;
+
+use crate::sync::waiters::Waiters;
 
 /// Independent tables.
 #[derive(Default)]
 pub(crate) struct Pending {
-    pub(crate) tokens: waiters::Waiters,
+    pub(crate) tokens: Waiters,
     pub(crate) senders: wait_queue::WaitQueues,
     pub(crate) calls: calls::Calls,
     pub(crate) streams: streams::StreamWakers,

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod builtin;
+pub(crate) mod rights;
 
 use async_trait::async_trait;
 use nacp_link::{Authorize, Verdict as Decision};

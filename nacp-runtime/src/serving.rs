@@ -1,6 +1,14 @@
 //! The requests that this app serves, from their arrival to their response.
 
-pub(crate) mod handlers;
+mod cancelling;
+mod delivering;
+pub(crate) mod handler;
+pub(crate) mod invocation;
+pub(crate) mod middleware;
+pub(crate) mod registration;
+pub(crate) mod responses;
+pub(crate) mod store;
+pub(crate) mod table;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,8 +19,8 @@ use nacp_link::{Answer, Node, Requested, RunningId, Undelivered, Wish};
 use nacp_proto::{Charge, Payload, Signal};
 
 use crate::clock::wall_clock;
-use crate::run::{Owner, Run};
-use crate::wakes::Wakes;
+use crate::executor::run::{Owner, Run};
+use crate::sync::wakes::Wakes;
 
 #[derive(Default)]
 pub(crate) struct Serving {

@@ -14,7 +14,19 @@ type Edges = BTreeMap<(Path, Path), String>;
 
 /// Returns the imports that are part of a cycle, as `from -> to (name)`.
 pub(crate) fn find(source: &Crate) -> Vec<String> {
-    let edges = edges(source);
+    find_with(source, |module| module)
+}
+
+/// The same, where `driver` counts as the root: all modules may use it, and its children are their siblings.
+pub(crate) fn around_driver(source: &Crate) -> Vec<String> {
+    find_with(source, |module| match module {
+        [first, rest @ ..] if first == "driver" => rest,
+        _ => module,
+    })
+}
+
+fn find_with(source: &Crate, place: fn(&[String]) -> &[String]) -> Vec<String> {
+    let edges = edges(source, place);
     let cyclic = edges
         .iter()
         .filter(|((from, to), _)| reaches(&edges, to, from));
@@ -23,12 +35,13 @@ pub(crate) fn find(source: &Crate) -> Vec<String> {
         .collect()
 }
 
-fn edges(source: &Crate) -> Edges {
+fn edges(source: &Crate, place: fn(&[String]) -> &[String]) -> Edges {
     let mut edges = Edges::new();
     for (from, module) in &source.modules {
         for path in &module.paths {
             if let Some(Resolved::ItemIn(to)) = resolve(source, from, path, MAX_REEXPORTS)
-                && let Some(fork) = from.iter().zip(&to).position(|(a, b)| a != b)
+                && let (from, to) = (place(from), place(&to))
+                && let Some(fork) = from.iter().zip(to).position(|(a, b)| a != b)
             {
                 let siblings = (from[..=fork].to_vec(), to[..=fork].to_vec());
                 edges.insert(siblings, path.last().unwrap().clone());

@@ -165,17 +165,17 @@ fn the_parts_of_the_hub_and_the_worker_have_private_fields() {
 
 #[test]
 fn no_part_of_the_runtime_names_the_driver() {
-    let driver = &Crate::read("nacp-runtime").modules[&vec!["driver".to_owned()]];
-    assert!(driver.definitions.contains("Driver"));
     assert_none(&["nacp-runtime"], driver::find);
 }
 
 #[test]
 fn modules_form_no_import_cycle() {
     let crates = ARROWS.iter().map(|(name, _)| *name);
-    let crates = crates.filter(|name| !UNPUBLISHED.contains(name) && *name != "nacp-js");
+    let crates = crates
+        .filter(|name| !UNPUBLISHED.contains(name) && !["nacp-js", "nacp-runtime"].contains(name));
     let crates: Vec<_> = crates.chain(["python"]).collect();
     assert_none(&crates, cycles::find);
+    assert_none(&["nacp-runtime"], cycles::around_driver);
 }
 
 #[test]

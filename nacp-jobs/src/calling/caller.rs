@@ -19,8 +19,8 @@ use hashbrown::HashMap;
 use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Payload, RequestKind, Signal};
 
-use super::decision::{Evidence, Repeat, Routing, is_transient};
 use super::submission::Submission;
+use crate::decision::{Evidence, Repeat, Routing, is_transient};
 use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;

@@ -21,7 +21,7 @@ use nacp_link::{
 use nacp_proto::{AppId, Text};
 
 use super::caller::CallerInputs;
-use super::decision::is_transient;
+use crate::decision::is_transient;
 use crate::effect::{Effect, Outcome};
 use crate::ids::{CallId, HoldId};
 use crate::io::Io;

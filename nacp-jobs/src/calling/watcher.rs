@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use nacp_proto::AppId;
 
-use super::decision::{Cause, Decision, Ending, Intent, Kind, Repeat, Routing, decide};
+use crate::decision::{Cause, Decision, Ending, Intent, Kind, Repeat, Routing, decide};
 use crate::effect::Outcome;
 use crate::io::{after, backoff};
 use crate::wire::status::JobState;

@@ -65,7 +65,7 @@ impl Announcer {
     pub(crate) fn handle_settled(&mut self, io: &mut Io, app: &AppId, settlement: &Settlement) {
         if settlement
             .undelivered()
-            .is_some_and(crate::calling::decision::is_transient)
+            .is_some_and(crate::decision::is_transient)
         {
             return io.wake_after(RETRY, Timer::Declare(app.clone()));
         }

@@ -7,10 +7,10 @@ use nacp_link::{Login, Refused, Request, StreamId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
 
 use super::Endpoint;
-use crate::calling::decision::Routing;
 use crate::calling::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
 use crate::calling::refusal;
 use crate::calling::submission::Submission;
+use crate::decision::Routing;
 use crate::effect::Outcome;
 use crate::ids::{CallId, HoldId};
 use crate::io::Io;

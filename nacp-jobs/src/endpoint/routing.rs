@@ -6,7 +6,7 @@ use nacp_link::{Answer, Cause, Event, LinkChange, Requested, Settlement, Tell, T
 use nacp_proto::{AppId, Payload, RequestKind};
 
 use super::Endpoint;
-use crate::calling::decision::Evidence;
+use crate::decision::Evidence;
 use crate::directory;
 use crate::effect::Effect;
 use crate::ids::CallId;

@@ -5,7 +5,7 @@ mod unsent_log;
 use nacp_link::{Refused, Settlement, Token, Undelivered, UserId};
 use nacp_proto::{AppId, Outcome, Payload, Text};
 
-use crate::calling::decision::is_transient;
+use crate::decision::is_transient;
 use crate::failure::Failure;
 use crate::ids::JobId;
 use crate::io::{Io, Outstanding, Purpose, Timer};

@@ -15,13 +15,13 @@ use futures_util::future::BoxFuture;
 
 use super::{Driver, Flush};
 use crate::clock::{is_paused, now};
+use crate::executor::run::Run;
 use crate::executor::scheduler::{is_polled_again, requeue};
 use crate::executor::ticker::{Linger, TICK, Ticked};
-use crate::mutex::Mutex;
-use crate::run::Run;
+use crate::sync::mutex::Mutex;
 
 #[derive(Debug, Default)]
-pub(super) struct Backstop {
+pub(crate) struct Backstop {
     /// How often the ticker has stood in. It wraps around.
     stand_ins: AtomicUsize,
     linger: Linger,
@@ -55,7 +55,7 @@ impl Ticked for Driver {
 
 /// Has the sender of a stream yield if the ticker has stood in since it wrote. An item waits for one yield at most.
 #[derive(Default)]
-pub(super) enum AckWait {
+pub(crate) enum AckWait {
     #[default]
     Idle,
     /// The count of stand-ins at the first write since the last yield.
@@ -66,7 +66,7 @@ pub(super) enum AckWait {
 
 impl AckWait {
     #[inline]
-    pub(super) fn handle_write(&mut self, driver: &Driver) {
+    pub(crate) fn handle_write(&mut self, driver: &Driver) {
         if !matches!(self, Self::Written(_)) {
             *self = Self::Written(driver.backstop.stand_ins.load(Relaxed));
         }
@@ -74,7 +74,7 @@ impl AckWait {
 
     /// `run` is the handler whose output the stream is.
     #[inline]
-    pub(super) fn poll(
+    pub(crate) fn poll(
         &mut self,
         cx: &mut Context<'_>,
         driver: &Driver,

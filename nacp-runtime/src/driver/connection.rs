@@ -11,14 +11,14 @@ use nacp_proto::{Close, Inbound};
 use nacp_transport_tcp::{Batch, Fault, Receiver, WriterTask};
 
 use super::deferred::Deferred;
-use super::serve::respond_all;
 use super::{Driver, Flush};
 use crate::clock::now;
 use crate::connections::peer::{Command, Identity, Peer, PeerIo};
-use crate::dialler::attempt::Attempt;
+use crate::dialling::dialler::attempt::Attempt;
 use crate::executor::dispatch;
 use crate::executor::scheduler::requeue;
-use crate::queue::{Backpressure, PATIENCE};
+use crate::serving::responses::respond_all;
+use crate::sync::queue::{Backpressure, PATIENCE};
 
 /// The messages that are handled before their responses are written, so that both ends of the connection work at the same time.
 const MAX_BATCH: usize = 24;
@@ -36,7 +36,7 @@ const SHORT_WAIT: Duration = Duration::from_millis(1);
 
 impl Driver {
     /// Reports a new connection to the node, and starts its tasks.
-    pub(super) fn attach(
+    pub(crate) fn attach(
         self: &Arc<Self>,
         channel: Channel,
         origin: Origin,
@@ -91,7 +91,7 @@ impl Driver {
     }
 }
 
-pub(super) fn disconnected(driver: &Arc<Driver>, peer: PeerId, fault: Option<Fault>) {
+pub(crate) fn disconnected(driver: &Arc<Driver>, peer: PeerId, fault: Option<Fault>) {
     driver.drive(|state, now| {
         let node = state.endpoint.node_mut();
         state.connections.remove(now, node, peer, fault);

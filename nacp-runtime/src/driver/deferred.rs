@@ -11,7 +11,7 @@ use super::{Driver, Flush};
 use crate::connections::Writes;
 use crate::executor::dispatch;
 use crate::executor::queue::Queues;
-use crate::wakes::Wakes;
+use crate::sync::wakes::Wakes;
 
 /// Rounds of writing after which a new task takes over, so that no caller writes for others indefinitely.
 const MAX_ROUNDS: usize = 4;
@@ -25,19 +25,19 @@ thread_local! {
 }
 
 #[derive(Default)]
-pub(super) struct Deferred {
-    pub(super) writes: Writes,
-    pub(super) queues: Queues<Driver>,
-    pub(super) wakes: Wakes,
+pub(crate) struct Deferred {
+    pub(crate) writes: Writes,
+    pub(crate) queues: Queues<Driver>,
+    pub(crate) wakes: Wakes,
     /// Whether writing may be left to the writer tasks.
-    pub(super) may_batch: bool,
+    pub(crate) may_batch: bool,
     accepted: Vec<(PeerId, Accepted)>,
 }
 
 impl Deferred {
     /// Returns empty buffers, already allocated if this thread has used some before.
     #[inline]
-    pub(super) fn new(may_batch: bool) -> Box<Self> {
+    pub(crate) fn new(may_batch: bool) -> Box<Self> {
         let spare = SPARE.try_with(Cell::take).ok().flatten();
         let mut deferred = spare.unwrap_or_default();
         deferred.may_batch = may_batch;
@@ -46,7 +46,7 @@ impl Deferred {
 
     /// Does the work, and any that results from it.
     #[inline]
-    pub(super) fn finish(mut self: Box<Self>, driver: &Arc<Driver>) {
+    pub(crate) fn finish(mut self: Box<Self>, driver: &Arc<Driver>) {
         for _ in 0..MAX_ROUNDS {
             self.wakes.run();
             if !self.queues.is_empty() {

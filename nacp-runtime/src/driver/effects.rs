@@ -7,14 +7,18 @@ use nacp_jobs::Effect;
 use nacp_link::{Cause, Event, PeerId};
 
 use super::deferred::Deferred;
-use super::{Driver, State, accept, dial, hub, store};
+use super::{Driver, State};
+use crate::accepting::accept;
 use crate::clock::{now, wall_clock_at};
-use crate::observers::notices::Notice;
+use crate::dialling::dial;
+use crate::events::observers::notices::Notice;
+use crate::hub::running;
 use crate::pending::streams::Half;
+use crate::serving::store;
 
 impl State {
     #[inline]
-    pub(super) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
+    pub(crate) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
         if driver.options.hub.is_some() {
             self.endpoint.set_hub_clock(now, wall_clock_at(now));
         }
@@ -175,9 +179,9 @@ impl State {
         let (notices, wakes) = (&mut self.observers.notices, &mut out.wakes);
         match effect {
             Effect::Write(changes) => store::spawn_write(driver, changes),
-            Effect::HubWrite(changes) => hub::spawn_write(driver, changes),
-            Effect::HubRead(keys) => hub::spawn_read(driver, keys),
-            Effect::HubRewound => hub::spawn_fence(driver),
+            Effect::HubWrite(changes) => running::spawn_write(driver, changes),
+            Effect::HubRead(keys) => running::spawn_read(driver, keys),
+            Effect::HubRewound => running::spawn_fence(driver),
             Effect::Starting(caller) => self.start_order.reserve(now, &caller),
             Effect::Start(start) => {
                 let (handler, job) = (self.handlers.of_job(&start), self.serving.add_job(*start));

@@ -46,7 +46,7 @@ pub struct Options {
     pub guard: Option<Box<dyn Any + Send + Sync>>,
     /// Runs around every handler and its own middleware, the outermost first.
     pub middleware: Vec<Middleware>,
-    pub(super) listening: Vec<(String, Option<SocketAddr>)>,
+    pub(crate) listening: Vec<(String, Option<SocketAddr>)>,
 }
 
 impl Options {

@@ -10,9 +10,9 @@ use nacp_proto::AppId;
 use nacp_store::JobStorage;
 
 use super::{Driver, Options};
-use crate::budget::cooperate;
 use crate::clock::{now, sleep_until, wall_clock};
-use crate::pending::waiters::delivered;
+use crate::executor::budget::cooperate;
+use crate::sync::waiters::delivered;
 
 /// How long interrupted handlers have for a last checkpoint after the links have closed.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,8 +133,8 @@ impl Driver {
 
 /// What a successor needs, and so must not stay locked by the handles and handlers that outlive the node.
 #[derive(Default)]
-pub(super) struct Held {
-    pub(super) storage: Option<Arc<dyn JobStorage>>,
+pub(crate) struct Held {
+    pub(crate) storage: Option<Arc<dyn JobStorage>>,
     _guard: Option<Box<dyn Any + Send + Sync>>,
 }
 
@@ -148,7 +148,7 @@ impl Held {
 }
 
 /// Owned by a task, so that it is dropped when the runtime shuts down. It then terminates the node, which nothing would drive.
-pub(super) struct RuntimeGuard(pub(super) Arc<Driver>);
+pub(super) struct RuntimeGuard(pub(crate) Arc<Driver>);
 
 impl RuntimeGuard {
     /// Waits until the node, its tasks and its writes have ended. The drop that follows releases the stores.

@@ -6,12 +6,12 @@ use std::time::Instant;
 use nacp_transport_tcp::deadline::sleep_until;
 
 use super::deferred::Deferred;
+use super::flush::Unsent;
 use super::{Driver, Flush, State};
 use crate::executor::watchdog::Watchdog;
-use crate::flush::Unsent;
 
 /// Fires the deadlines of the endpoint and the parts.
-pub(super) async fn run(driver: Arc<Driver>) {
+pub(crate) async fn run(driver: Arc<Driver>) {
     loop {
         let due = {
             let state = &mut *driver.lock();
@@ -34,7 +34,7 @@ pub(super) async fn run(driver: Arc<Driver>) {
 }
 
 /// Leaves the effects of an input to the flush task, which batches them with later ones.
-pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, now: Instant) {
+pub(crate) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, now: Instant) {
     let unsent = state.flusher.postpone(now);
     drop(state);
     match unsent {
@@ -51,7 +51,7 @@ pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, n
 }
 
 /// Sends the events and progress updates that were left to it.
-pub(super) async fn flush(driver: Arc<Driver>) {
+pub(crate) async fn flush(driver: Arc<Driver>) {
     loop {
         driver.flush.notified().await;
         driver.feed(Flush::Now, |_, _| {});

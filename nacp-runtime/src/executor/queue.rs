@@ -7,12 +7,12 @@ use std::task::{Context, Poll};
 use nacp_proto::Payload;
 
 use super::pace::Pace;
+use super::run::Run;
 use super::scheduler::FIRST_POLL;
 use super::shared_task::MAX_MEMBERS;
 use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Answers, Host, Running, SharedHandler};
-use crate::mutex::Mutex;
-use crate::run::Run;
+use crate::sync::mutex::Mutex;
 
 /// One caller's requests that have not started. The node's limits on requests and jobs bound it.
 pub(crate) struct Queue<H>(Mutex<State<H>>);

@@ -18,7 +18,7 @@ use futures_util::task::AtomicWaker;
 
 use super::scheduler::Scheduler;
 use crate::clock::now;
-use crate::mutex::Mutex;
+use crate::sync::mutex::Mutex;
 
 /// Each member has one bit in [`Woken`].
 pub(super) const MAX_MEMBERS: usize = u64::BITS as usize;

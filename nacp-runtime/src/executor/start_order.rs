@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use nacp_proto::{AppId, Payload};
 
 use super::queue::{Queue, Queues, Request};
+use super::run::Run;
 use super::ticker::TICK;
 use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Host, SharedHandler};
-use crate::per_caller::PerCaller;
-use crate::run::Run;
+use crate::sync::per_caller::PerCaller;
 
 /// As long as a blocked handler delays its caller's next request.
 const RESERVATION: Duration = TICK.saturating_mul(SECOND_REPORT_TICKS as u32);

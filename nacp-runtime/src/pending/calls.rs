@@ -7,8 +7,8 @@ use nacp_jobs::{CallId, Effect};
 use nacp_link::RunningId;
 
 use super::inbox::{CallStatus, Inbox, Item};
-use crate::observers::notices::Notices;
-use crate::wakes::Wakes;
+use crate::events::observers::notices::Notices;
+use crate::sync::wakes::Wakes;
 
 #[derive(Default)]
 pub(crate) struct Calls(HashMap<CallId, Arc<Inbox>>);

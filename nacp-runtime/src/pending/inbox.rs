@@ -8,9 +8,9 @@ use nacp_jobs::{JobState, Outcome, Part};
 use nacp_link::RunningId;
 use nacp_proto::{AppId, MessageId, Payload, Text};
 
-use crate::observers::notices::{Notice, Notices, Overflow};
-use crate::queue::{ItemQueue, Pushed};
-use crate::watched::Watched;
+use crate::events::observers::notices::{Notice, Notices, Overflow};
+use crate::sync::queue::{ItemQueue, Pushed};
+use crate::sync::watched::Watched;
 
 /// An element of a job's stream.
 #[derive(Debug, Clone, PartialEq)]

@@ -6,8 +6,8 @@ use hashbrown::HashMap;
 use nacp_link::{StreamEnd, StreamId};
 use nacp_proto::{AppId, Payload, Text};
 
-use crate::observers::notices::{Notice, Notices, Overflow};
-use crate::queue::{ItemQueue, Pushed};
+use crate::events::observers::notices::{Notice, Notices, Overflow};
+use crate::sync::queue::{ItemQueue, Pushed};
 
 pub(crate) type Subscriptions = HashMap<StreamId, Arc<Subscribed>>;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nacp_proto::AppId;
 use tokio_util::sync::CancellationToken;
 
-use crate::per_caller::PerCaller;
+use crate::sync::per_caller::PerCaller;
 
 #[derive(Default)]
 pub(crate) struct WatchedApps(Option<Box<PerCaller<CancellationToken>>>);

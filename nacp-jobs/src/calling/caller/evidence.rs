@@ -6,7 +6,7 @@ use nacp_proto::{MessageId, Outcome as Verdict, Response};
 use super::Note;
 use super::call::{Call, Form, ProgressGap};
 use super::state::{Stage, State, Streams};
-use crate::calling::decision::{Cause, Ending, Evidence, Intent, Kind, Repeat, Routing, Started};
+use crate::decision::{Cause, Ending, Evidence, Intent, Kind, Repeat, Routing, Started};
 use crate::effect::Outcome;
 use crate::failure::{self, Failure};
 use crate::io::Io;

@@ -1,7 +1,7 @@
 //! Requests that have not started: they go back to the holder or the dispatcher, with their signals (specification, 18.2).
 
 use super::*;
-use crate::calling::decision::Delay;
+use crate::decision::Delay;
 
 /// What the holder must know about one of its jobs.
 #[derive(Debug)]

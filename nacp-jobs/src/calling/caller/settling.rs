@@ -1,4 +1,4 @@
-//! The end of a request: describes it, and carries out the [decision](crate::calling::decision) about it.
+//! The end of a request: describes it, and carries out the [decision](crate::decision) about it.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use nacp_link::{Answered, Settlement, Token, Undelivered};
 
 use super::state::{Handle, Input};
 use super::{Caller, CallerInputs as _, Note, signals};
-use crate::calling::decision::{Cause, Decision, Delay, Ending, Evidence, Started, decide};
+use crate::decision::{Cause, Decision, Delay, Ending, Evidence, Started, decide};
 use crate::effect::Outcome;
 use crate::failure;
 use crate::ids::CallId;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use nacp_link::{Refused, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Signal};
 
-use crate::calling::decision::is_transient;
+use crate::decision::is_transient;
 use crate::ids::CallId;
 use crate::io::{Io, Outstanding, Purpose};
 

@@ -2,7 +2,7 @@
 //!
 //! [`State`] follows the job's requests. The other three change independently of it, and only ever advance.
 
-use crate::calling::decision::Routing;
+use crate::decision::Routing;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {

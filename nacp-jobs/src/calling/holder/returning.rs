@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use super::*;
 use crate::calling::caller::HoldNote;
-use crate::calling::decision;
-use crate::calling::decision::{
-    Decision, Delay, Ending, Evidence, Intent, Repeat, Routing, decide,
-};
+use crate::decision;
+use crate::decision::{Decision, Delay, Ending, Evidence, Intent, Repeat, Routing, decide};
 use crate::io::{backoff, result_of};
 
 /// The first and the longest delay before a subscribe is repeated that may have crashed its app.

@@ -3,8 +3,8 @@
 use super::entry::Subscription;
 use super::*;
 use crate::calling::caller::Caller;
-use crate::calling::decision::Routing;
 use crate::calling::submission::Submission;
+use crate::decision::Routing;
 
 impl Holder {
     pub(super) fn add_call(

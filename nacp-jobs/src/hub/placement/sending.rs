@@ -4,7 +4,7 @@ use nacp_link::{Refused, Request};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
 
 use super::{Placement, Sent};
-use crate::calling::decision::is_transient;
+use crate::decision::is_transient;
 use crate::effect::mailbox::Mailbox;
 use crate::hub::attempts::{Channel, Kind};
 use crate::hub::ledger::Ledger;

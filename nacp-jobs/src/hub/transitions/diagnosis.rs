@@ -3,7 +3,7 @@
 use nacp_link::{ANSWER_LOST, Answer, Settlement, Undelivered};
 use nacp_proto::{AppId, Outcome, Response, Text};
 
-use crate::calling::decision::is_transient;
+use crate::decision::is_transient;
 use crate::failure::{self, Failure, FailureClass};
 use crate::hub::Hub;
 use crate::hub::job::blame::{Cause, Company};

@@ -3,7 +3,7 @@
 use nacp_link::{Answer, Refused};
 use nacp_proto::{AppId, Payload, Text};
 
-use crate::calling::decision::is_transient;
+use crate::decision::is_transient;
 use crate::hub::Hub;
 use crate::hub::attempts::{Attempt, Channel};
 use crate::hub::job::blame::Cause;

@@ -6,7 +6,7 @@ use nacp_proto::{AppId, Text};
 use super::candidate::Presence;
 use super::task::{Attempt, Position};
 use super::{BACKOFF, Context, Group};
-use crate::calling::decision::is_transient;
+use crate::decision::is_transient;
 use crate::effect::Outcome;
 use crate::ids::CallId;
 use crate::io::{Timer, backoff};

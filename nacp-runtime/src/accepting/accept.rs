@@ -1,0 +1,262 @@
+//! Incoming connections and the register policy (specification, section 10).
+
+use std::io;
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use nacp_link::{Authorize, AuthorizeId, Node, Origin, PeerId, Reason, Source, Verdict};
+use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError, Validity};
+use nacp_proto::{Decl, Payload};
+use nacp_transport_tcp::deadline::timeout;
+
+use super::refusals::Door;
+use crate::clock::now;
+use crate::connections::peer::Identity;
+use crate::driver::Driver;
+use crate::policy::Applicant;
+use crate::policy::admission::Admission;
+
+/// The timeout of a policy decision (specification, section 10).
+const POLICY_LIMIT: Duration = Duration::from_secs(10);
+
+/// The log target for refused connections.
+const REFUSED: &str = "nacp::refused";
+
+/// The largest credential that is retained, because it is not charged to `memory_max`.
+const MAX_RETAINED_AUTH: usize = 8 << 10;
+
+impl Driver {
+    /// Accepts connections until the node ends.
+    pub fn accept_from(self: &Arc<Self>, mut listener: Box<dyn Listener>) {
+        let driver = Arc::clone(self);
+        let weak = Arc::downgrade(self);
+        listener.on_refused(OnRefused::new(move |from, why| {
+            if let Some(driver) = weak.upgrade() {
+                driver.report_refusal(Some(from), why);
+            }
+        }));
+        self.spawn(async move {
+            while let Some(channel) = listener.accept().await {
+                driver.accept(channel);
+                driver.may_accept().await;
+            }
+        });
+    }
+
+    /// Takes over a connection once an HTTP server has upgraded it. It waits while too many others have yet to register, which
+    /// does not slow that server down.
+    pub fn accept_upgraded(
+        self: &Arc<Self>,
+        upgrade: impl Future<Output = io::Result<Channel>> + Send + 'static,
+    ) {
+        let driver = Arc::clone(self);
+        self.spawn(async move {
+            match upgrade.await {
+                Ok(channel) => {
+                    driver.may_accept().await;
+                    driver.accept(channel);
+                }
+                Err(why) => tracing::debug!(%why, "an upgrade has failed"),
+            }
+        });
+    }
+
+    /// Counts and logs a connection that was refused before it could register. The log is limited for each address.
+    pub fn report_refusal(&self, from: Option<SocketAddr>, why: &TransportError) {
+        #[cfg(feature = "metrics")]
+        self.count_failed_handshake();
+        let source = from.map(|from| Source::address(from.ip()));
+        let door = self.refusals.door(source.unwrap_or_default());
+        if door.is_news(&why.to_string()) {
+            let from = from.map(tracing::field::display);
+            tracing::warn!(target: REFUSED, from, %why, "refused");
+        }
+    }
+
+    pub(crate) async fn may_accept(&self) {
+        while let Some(delay) = self.defer_accept() {
+            tokio::time::sleep(delay).await;
+        }
+    }
+
+    fn defer_accept(&self) -> Option<Duration> {
+        self.lock().node().defer_accept(now())
+    }
+
+    /// Takes over a connection that was accepted elsewhere.
+    pub fn accept(self: &Arc<Self>, channel: Channel) {
+        let (channel, source) = self.amend(channel);
+        self.attach(channel, Origin::Accepted(source), Weak::new());
+    }
+
+    /// Returns an accepted connection as the policy is to see it, and where it comes from.
+    pub(crate) fn amend(&self, mut channel: Channel) -> (Channel, Source) {
+        if let Some(amend) = &self.options.on_accept {
+            channel = amend(channel);
+        }
+        let source = source_of(channel.peer_address(), channel.peer_proof());
+        (channel, source)
+    }
+}
+
+/// Where a connection comes from: a user of this machine, or an address.
+fn source_of(remote: Option<&str>, proof: &Proof) -> Source {
+    let ip = |text: &str| {
+        text.parse()
+            .map(|it: SocketAddr| it.ip())
+            .or_else(|_| text.parse())
+            .ok()
+    };
+    let address = || remote.and_then(ip).map(Source::address);
+    let user = proof.user.map(Source::User);
+    user.or_else(address).unwrap_or_default()
+}
+
+/// Copies a register without the declarations, which its link holds, and without pinning the read buffer.
+fn retained(authorize: &Authorize) -> Authorize {
+    let mut copy = authorize.clone();
+    copy.info.decl = Decl::default();
+    let auth = copy.auth.filter(|auth| auth.len() <= MAX_RETAINED_AUTH);
+    copy.auth = auth.and_then(|auth| Payload::from_received(auth.as_cbor().to_vec()).ok());
+    copy
+}
+
+/// Asks the policy about an app, in a task of its own.
+pub(crate) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Option<&mut Identity>) {
+    let identity = known.as_deref().cloned().unwrap_or_default();
+    let mut validity = Validity::default();
+    if let Some(known) = known.filter(|_| authorize.gateway.is_none()) {
+        known.register = Some(Box::new(retained(&authorize)));
+        validity = known.validity.clone();
+    }
+    let driver = Arc::clone(owner);
+    owner.spawn(async move {
+        let (id, peer, is_visit) = (authorize.id, authorize.peer, authorize.is_visit);
+        let applicant = Applicant::new(authorize, identity);
+        // The CA may have been replaced since the TLS handshake.
+        let admission = if validity.holds() {
+            judge(&driver, &applicant, peer, id, is_visit).await
+        } else {
+            Admission::refuse()
+        };
+        let is_logged_out = admission.is_logged_out;
+        if apply(&driver, id, admission) && applicant.gateway.is_some() {
+            let source = source_of(applicant.remote.as_deref(), &applicant.proof);
+            let door = driver.refusals.door(source);
+            log_refusal(&door, &applicant, applicant.app.as_str(), is_logged_out);
+        }
+    });
+}
+
+/// Returns whether the node has refused the app. Behind a gateway, it ignores the refusal of an app that it has addressed first.
+fn apply(driver: &Arc<Driver>, id: AuthorizeId, admission: Admission) -> bool {
+    let Admission {
+        decision, terms, ..
+    } = admission;
+    let refusals = |node: &Node| node.totals().count_of(Reason::Unauthorized);
+    driver.drive(|state, now| {
+        let node = state.node();
+        let before = refusals(node);
+        match driver.options.admission_policy {
+            Some(_) => node.handle_admitted(now, id, decision, terms),
+            None => node.handle_authorized(now, id, decision),
+        }
+        refusals(node) > before
+    })
+}
+
+/// Logs a refusal within the limit of the applicant's source. Those of one `client` are repeats.
+fn log_refusal(door: &Door, applicant: &Applicant, client: &str, is_logged_out: bool) {
+    // All logged-out visitors share one line, so that they cannot hide the other refusals. No app id is empty.
+    if door.is_news(if is_logged_out { "" } else { client }) {
+        let from = applicant.remote.as_deref().map(tracing::field::display);
+        let gateway = applicant.gateway.as_ref().map(tracing::field::display);
+        let (app, user) = (&applicant.app, applicant.proof.user);
+        let logged_out = is_logged_out.then_some(true);
+        tracing::warn!(target: REFUSED, from, gateway, user, %app, logged_out, why = %"unauthorized", "refused");
+    }
+}
+
+/// Asks the policy, and delays a refusal where a credential could be guessed.
+async fn judge(
+    driver: &Driver,
+    applicant: &Applicant,
+    peer: PeerId,
+    id: AuthorizeId,
+    is_visit: bool,
+) -> Admission {
+    let source = source_of(applicant.remote.as_deref(), &applicant.proof);
+    let door = driver.refusals.door(source);
+    // Apps behind a gateway show no credential that could be guessed, and share its address.
+    if source == Source::Unknown || applicant.gateway.is_some() {
+        let decision = decide(driver, applicant).await;
+        return decision.unwrap_or_else(|failure| report(&door, applicant, failure));
+    }
+    // An HTTP request has a new id each time, so all of a source's share one line in the log.
+    let (app, guess) = (applicant.app.as_str(), applicant.guess());
+    let (client, claim) = match is_visit {
+        true => ("http/*", door.claim_of_visit(&applicant.headers, guess)),
+        false => (app, door.claim(app, guess)),
+    };
+    let Some(entry) = door.enter(claim).await else {
+        return Verdict::Later.into();
+    };
+    let decision = decide(driver, applicant).await;
+    // A policy that panics at a wrong token tells as much as one that refuses it.
+    let has_panicked = matches!(decision, Err(PolicyFailure::Panicked));
+    let admission = decision.unwrap_or_else(|failure| report(&door, applicant, failure));
+    let is_refused = admission.decision == Verdict::Refuse;
+    if is_refused {
+        log_refusal(&door, applicant, client, admission.is_logged_out);
+    }
+    if admission.is_logged_out {
+        return admission;
+    }
+    if is_refused || has_panicked {
+        // A revision would close the connection during the delay, and the client would take its refusal for an outage.
+        if let Some(known) = driver.lock().connections.identity(peer) {
+            known.register.take_if(|register| register.id == id);
+        }
+        entry.refuse().await;
+    } else if admission.decision != Verdict::Later {
+        entry.admit();
+    }
+    admission
+}
+
+/// Logs a policy's failure within the limit of the applicant's source, and lets the applicant retry.
+fn report(door: &Door, applicant: &Applicant, failure: PolicyFailure) -> Admission {
+    if door.is_news(&failure.to_string()) {
+        tracing::error!(app = %applicant.app, "{failure}");
+    }
+    Verdict::Later.into()
+}
+
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+pub(super) enum PolicyFailure {
+    #[error("the register policy panicked")]
+    Panicked,
+    #[error("the register policy timed out")]
+    TimedOut,
+}
+
+pub(super) async fn decide(
+    driver: &Driver,
+    applicant: &Applicant,
+) -> Result<Admission, PolicyFailure> {
+    let deciding = async {
+        match (&driver.options.admission_policy, &driver.options.policy) {
+            (Some(policy), _) => policy.decide(applicant).await,
+            (None, Some(policy)) => policy.decide(applicant).await.into(),
+            (None, None) => Admission::admit(),
+        }
+    };
+    let deciding = AssertUnwindSafe(deciding).catch_unwind();
+    match timeout(POLICY_LIMIT, deciding).await {
+        Ok(decided) => decided.or(Err(PolicyFailure::Panicked)),
+        Err(_) => Err(PolicyFailure::TimedOut),
+    }
+}

@@ -1,0 +1,45 @@
+//! Changes of this app's own credentials (specification, 20.3).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use nacp_link::{Login, Node};
+
+use crate::driver::Driver;
+
+impl Driver {
+    /// Closes the connections that this app has dialled, and redials at once with fresh credentials.
+    pub fn reauthenticate(self: &Arc<Self>) {
+        self.drive(|state, now| state.dialler.reauthenticate(now, state.endpoint.node_mut()));
+        self.network.notify_waiters();
+    }
+
+    pub(super) fn reauthentications(&self) -> u64 {
+        self.lock().dialler.reauthentications()
+    }
+
+    /// Waits until [`reauthentications`](Self::reauthentications) differs from `count`.
+    pub(super) async fn reauthenticated_since(&self, count: u64) {
+        loop {
+            let changed = self.network.notified();
+            if self.reauthentications() != count {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Returns the login of a request that is made now.
+    #[inline]
+    pub(crate) fn login(&self) -> Login {
+        Login(self.login.load(Ordering::Relaxed))
+    }
+
+    /// Call it under the lock.
+    #[inline]
+    pub(crate) fn publish_login(&self, node: &Node) {
+        if self.login() != node.login() {
+            self.login.store(node.login().0, Ordering::Relaxed);
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Buffers and converts the bodies of a visit within its link's limits (specification, 21.1.4 and 21.1.5).
+
+use std::num::NonZero;
+use std::sync::{Arc, LazyLock};
+use std::thread::available_parallelism;
+
+use nacp_jobs::http::{Problem, json};
+use nacp_link::UserId;
+use nacp_proto::{AppId, Charge, Payload};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+
+use super::CHUNK;
+use crate::driver::Driver;
+use crate::sync::mutex::Mutex;
+use crate::sync::per_caller::PerCaller;
+
+/// More large conversions at once would finish no sooner, and would take the cores from the runtime's threads.
+static CORES: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, NonZero::get)));
+
+/// Each user waits for a core with one conversion at a time, so that its others delay nobody else.
+static TURNS: LazyLock<Mutex<PerCaller<tokio::sync::Mutex<()>>>> = LazyLock::new(Mutex::default);
+
+/// The memory of one body, in either direction.
+pub(super) struct Room {
+    driver: Arc<Driver>,
+    app: AppId,
+    charge: Charge,
+    /// The most bytes of each form.
+    limit: u64,
+    /// Cancelled when nobody waits for the conversion any more.
+    abandoned: Option<CancellationToken>,
+}
+
+impl Room {
+    pub(super) fn new(driver: &Arc<Driver>, app: &AppId, charge: Charge, limit: u64) -> Self {
+        Self {
+            driver: Arc::clone(driver),
+            app: app.clone(),
+            charge,
+            limit,
+            abandoned: None,
+        }
+    }
+
+    /// Fails if a request's body may not have so many bytes.
+    pub(super) fn check_body(&self, bytes: u64) -> Result<(), Problem> {
+        self.check_size(bytes)?;
+        self.check_memory(bytes)
+    }
+
+    /// Charges a request's body, if it may have so many bytes.
+    pub(super) fn grow_body(&mut self, bytes: u64) -> Result<(), Problem> {
+        self.check_body(bytes)?;
+        self.resize(bytes)
+    }
+
+    /// Converts a body that is charged. The returned charge is that of the argument.
+    pub(super) async fn read(self, body: Vec<u8>) -> Result<(Payload, Charge), Problem> {
+        self.convert(body.len(), move |mut room| {
+            let argument = json::read(&body, &mut |bytes| {
+                let both = body.len() as u64 + bytes;
+                room.check_size(bytes)?;
+                room.check_memory(both)?;
+                room.resize(both)
+            })?;
+            room.charge.resize(argument.len() as u64);
+            Ok((argument, room.charge))
+        })
+        .await
+    }
+
+    /// Converts what a response carries. `may_refuse`: the client can ask for it again, if memory is short now.
+    pub(super) async fn write(
+        self,
+        payload: Payload,
+        may_refuse: bool,
+    ) -> Result<Vec<u8>, Problem> {
+        self.convert(payload.len(), move |mut room| {
+            json::write(&payload, &mut |bytes| {
+                if bytes > room.limit {
+                    let why = format!("its JSON has more than {} bytes", room.limit);
+                    return Err(Problem::answer_lost(why));
+                }
+                match room.check_memory(bytes) {
+                    Err(shortage) if may_refuse => return Err(shortage),
+                    // The node evicts only after an input, and a quiet server has none.
+                    Err(_) => room
+                        .driver
+                        .drive(|state, now| state.node().handle_timeout(now)),
+                    Ok(()) => {}
+                }
+                room.resize(bytes)
+            })
+        })
+        .await
+    }
+
+    /// Runs the conversion of so many bytes. A large one can take seconds, for which it must not hold a thread of the runtime.
+    async fn convert<T: Send + 'static>(
+        mut self,
+        bytes: usize,
+        conversion: impl FnOnce(Self) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        if bytes <= CHUNK {
+            return conversion(self);
+        }
+        let user = self.driver.lock().node().user_of(&self.app).cloned();
+        let turn = TURNS
+            .lock()
+            .get(user.as_ref().map_or(&self.app, UserId::as_app_id));
+        let permits = (turn.lock_owned().await, CORES.acquire().await);
+        let _waiting = self.abandoned.get_or_insert_default().clone().drop_guard();
+        let converted = spawn_blocking(move || {
+            let _permits = permits;
+            conversion(self)
+        });
+        let cancelled =
+            |why| Problem::new(500, "peer-gone", format!("the server has stopped: {why}"));
+        converted.await.map_err(cancelled)?
+    }
+
+    fn resize(&mut self, bytes: u64) -> Result<(), Problem> {
+        if self
+            .abandoned
+            .as_ref()
+            .is_some_and(CancellationToken::is_cancelled)
+        {
+            return Err(Problem::unavailable("the client has left"));
+        }
+        self.charge.resize(bytes);
+        Ok(())
+    }
+
+    fn check_size(&self, bytes: u64) -> Result<(), Problem> {
+        match bytes > self.limit {
+            true => Err(Problem::too_large(bytes, self.limit)),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails if the user is at its limit, and cannot hold `total` bytes in place of those that are charged.
+    fn check_memory(&self, total: u64) -> Result<(), Problem> {
+        // Small requests must work at the limit too.
+        if total <= CHUNK as u64 {
+            return Ok(());
+        }
+        let uncharged = total.saturating_sub(self.charge.bytes());
+        let shortage = self
+            .driver
+            .lock()
+            .node()
+            .memory_shortage(&self.app, uncharged);
+        shortage.map_or(Ok(()), |why| Err(Problem::unavailable(why)))
+    }
+}
