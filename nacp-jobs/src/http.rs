@@ -6,8 +6,10 @@ pub mod json;
 mod problem;
 mod visitor;
 
+use nacp_link::Answer;
 use nacp_proto::{Payload, Text};
 
+use crate::failure::Failure;
 use crate::wire::status::JobState;
 pub use problem::Problem;
 pub use visitor::Visitor;
@@ -32,13 +34,42 @@ pub enum Verb {
 }
 
 /// How a request is served, from [`Endpoint::plan_visit`](crate::Endpoint::plan_visit).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::exhaustive_enums, reason = "internal")]
 pub enum Plan {
     /// The response is known.
     Reply(Reply),
+    /// The job has failed.
+    Failure(StoredFailure),
     /// A [`Visitor`] must send this.
     Send(Errand),
+}
+
+/// The retained failure of a job. Reading it takes time in proportion to its size, so that is left to the driver, outside its lock.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StoredFailure {
+    pub(crate) answer: Answer,
+    /// Whether the request is a DELETE.
+    pub(crate) is_abort: bool,
+}
+
+impl StoredFailure {
+    /// Returns the response.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless the request repeats the abort that has ended the job.
+    pub fn into_reply(self) -> Result<Reply, Problem> {
+        let mut problem = Problem::of(&self.answer, true);
+        match self.is_abort {
+            true if problem.reason == Failure::ABORTED => return Ok(Reply::Accepted),
+            true => return Err(Problem::finished()),
+            // Only a POST would change the outcome.
+            false if problem.is_temporary() => problem.status = 409,
+            false => {}
+        }
+        Err(problem)
+    }
 }
 
 /// A request that a [`Visitor`] sends over its link.

@@ -171,6 +171,11 @@ impl Visit {
     /// Converts a result, a progress update or an error's value, within the link's limits.
     pub async fn json_of(&mut self, payload: Payload) -> Result<Vec<u8>, Problem> {
         let room = self.room(self.max_result_bytes);
+        // What has not passed the link is the job's own copy, which may be replaced or evicted while this waits for its turn.
+        let _charge = match self.visitor.has_requested() {
+            true => None,
+            false => Some(room.pin(&payload)?),
+        };
         let writing = room.write(payload, self.visitor.is_repeatable());
         tokio::select! {
             biased;
@@ -180,12 +185,7 @@ impl Visit {
     }
 
     fn room(&self, limit: u64) -> Room {
-        Room::new(
-            &self.driver,
-            self.visitor.app(),
-            self.account.charge(0),
-            limit,
-        )
+        Room::new(&self.driver, self.visitor.app(), &self.account, limit)
     }
 
     /// Serves the link until it is dropped. A shutdown does not count, since it is no reason to give a response up.

@@ -95,6 +95,7 @@ async fn serve(
             visit.send(errand, head.headers, announced, body).await
         }
         Ok(Plan::Reply(reply)) => Ok(reply),
+        Ok(Plan::Failure(failure)) => failure.into_reply(),
         Err(problem) => Err(problem),
     };
     Ok(response::of_outcome(reply, head.location, visit).await)

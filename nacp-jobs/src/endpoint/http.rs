@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
-use nacp_link::Reason;
+use nacp_link::{Answer, Reason};
 use nacp_proto::{AppId, Text};
 
 use super::Endpoint;
 use crate::failure::Failure;
-use crate::http::{Action, Errand, Plan, Problem, Reply, Verb};
+use crate::http::{Action, Errand, Plan, Problem, Reply, StoredFailure, Verb};
 use crate::ids::{JobKey, is_key};
 use crate::owner::access;
 
@@ -68,15 +68,17 @@ impl Endpoint {
             },
             (Verb::Get(key), true) => {
                 let key = self.key_of_visitor(app, &name, key)?;
-                return self.show_job(app, &key).map(Plan::Reply);
+                return self.show_job(app, &key, false);
             }
             (Verb::Delete(key), true) => {
                 let key = self.key_of_visitor(app, &name, key)?;
                 self.touch(now);
-                if !self.abort_job(app, &key)? {
-                    return Ok(Plan::Reply(Reply::Accepted));
+                let aborted = self.worker.abort_by_key(&mut self.io, app, &key);
+                match aborted.transpose().map_err(refusal)? {
+                    Some(true) => Action::AwaitAbort { key: key.key },
+                    Some(false) => return Ok(Plan::Reply(Reply::Accepted)),
+                    None => return self.show_job(app, &key, true),
                 }
-                Action::AwaitAbort { key: key.key }
             }
             (Verb::Other, true) => return Err(wrong_method("GET, HEAD, POST, DELETE")),
             (_, false) => return Err(wrong_method("POST")),
@@ -84,28 +86,12 @@ impl Endpoint {
         Ok(Plan::Send(Errand { name, action }))
     }
 
-    fn show_job(&self, app: &AppId, key: &JobKey) -> Result<Reply, Problem> {
-        let found = self.worker.look_up(&self.io, app, key).flatten();
-        found.map_err(|answer| match Problem::of(&answer, true) {
-            // Only a POST would change the outcome.
-            problem if problem.is_temporary() => Problem {
-                status: 409,
-                ..problem
-            },
-            problem => problem,
-        })
-    }
-
-    /// Returns whether the abort has yet to be committed.
-    fn abort_job(&mut self, app: &AppId, key: &JobKey) -> Result<bool, Problem> {
-        let problem = |answer| Problem::of(&answer, true);
-        if let Some(aborted) = self.worker.abort_by_key(&mut self.io, app, key) {
-            return aborted.map_err(problem);
-        }
-        let outcome = self.worker.look_up(&self.io, app, key).map_err(problem)?;
-        match outcome.map_err(problem) {
-            Err(failure) if failure.reason == Failure::ABORTED => Ok(false),
-            Ok(_) | Err(_) => Err(Problem::finished()),
+    /// `is_abort`: the request is a DELETE that has found nothing to abort.
+    fn show_job(&self, app: &AppId, key: &JobKey, is_abort: bool) -> Result<Plan, Problem> {
+        match self.worker.look_up(&self.io, app, key).map_err(refusal)? {
+            Ok(_) if is_abort => Err(Problem::finished()),
+            Ok(reply) => Ok(Plan::Reply(reply)),
+            Err(answer) => Ok(Plan::Failure(StoredFailure { answer, is_abort })),
         }
     }
 
@@ -131,6 +117,11 @@ impl Endpoint {
         }
         Ok(key)
     }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+fn refusal(answer: Answer) -> Problem {
+    Problem::of(&answer, true)
 }
 
 fn wrong_method(allow: &'static str) -> Problem {

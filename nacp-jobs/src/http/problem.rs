@@ -65,7 +65,7 @@ impl Problem {
         let mut value = None;
         let status = match (why, failure.kind.as_deref()) {
             // A handler that has run may choose this reason too.
-            ("limit-reached", _) if is_repeatable || failure.is_unavailable => 429,
+            ("limit-reached", _) if failure.is_unavailable => 429,
             _ if is_safe => 503,
             (REJECTED, None) if failure.is_shed => {
                 return Self::new(503, Failure::OVERLOADED, failure.error);
@@ -139,7 +139,11 @@ mod tests {
             (failure::expired(), (410, "expired")),
             (failure::bad_argument(&"no"), (422, "bad-argument")),
             (bare(KEY_IN_USE), (409, "key-in-use")),
-            (bare("limit-reached"), (429, "limit-reached")),
+            (bare("limit-reached"), (409, "limit-reached")),
+            (
+                Failure::new("full").unavailable().answer("limit-reached"),
+                (429, "limit-reached"),
+            ),
             (Answer::failed("no"), (500, "processor-failed")),
             (kind(Failure::PANICKED).failed(), (500, "panicked")),
             (kind(ANSWER_LOST).rejected(), (500, "answer-lost")),

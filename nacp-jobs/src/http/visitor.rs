@@ -25,7 +25,8 @@ pub struct Visitor {
     /// The register or the request that has no response yet.
     pending: Option<(MessageId, Goal)>,
     is_dismissed: bool,
-    is_repeatable: bool,
+    /// Whether its request has a key, once that is queued.
+    has_key: Option<bool>,
 }
 
 /// What completes a pending message, unless an error does.
@@ -52,7 +53,7 @@ impl Visitor {
             outgoing: VecDeque::new(),
             pending: None,
             is_dismissed: false,
-            is_repeatable: true,
+            has_key: None,
         };
         let native = Native {
             instance: Instance(random.to_be_bytes()),
@@ -135,7 +136,7 @@ impl Visitor {
             let detail = "the headers that handlers receive must not exceed 8 KiB";
             return Err(Problem::new(431, "too-large", detail));
         }
-        self.is_repeatable = key.is_some();
+        self.has_key = Some(key.is_some());
         let id = self.send(Body::Request {
             kind,
             target: Some(target),
@@ -192,13 +193,18 @@ impl Visitor {
 
     /// Returns whether the client can repeat its HTTP request without running a handler twice.
     pub const fn is_repeatable(&self) -> bool {
-        self.is_repeatable
+        !matches!(self.has_key, Some(false))
+    }
+
+    /// Returns whether it has queued its request.
+    pub const fn has_requested(&self) -> bool {
+        self.has_key.is_some()
     }
 
     /// Returns the response for a link that has ended.
     pub fn lost(&self) -> Problem {
         let cause = "the server has stopped or is at a limit, or the admission has ended";
-        if self.is_repeatable {
+        if self.is_repeatable() {
             return Problem::new(503, "peer-gone", cause);
         }
         let detail = format!("{cause}; the request may have been handled");
@@ -222,7 +228,7 @@ impl Visitor {
         };
         let problem = answer
             .why()
-            .map(|_| Problem::of(&answer, self.is_repeatable));
+            .map(|_| Problem::of(&answer, self.is_repeatable()));
         let is_outcome =
             response.is_joined.is_some() && !problem.as_ref().is_some_and(Problem::is_temporary);
         Some(match (goal, problem) {

@@ -6,7 +6,7 @@ use std::thread::available_parallelism;
 
 use nacp_jobs::http::{Problem, json};
 use nacp_link::UserId;
-use nacp_proto::{AppId, Charge, Payload};
+use nacp_proto::{Account, AppId, Charge, Payload};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
@@ -27,6 +27,7 @@ static TURNS: LazyLock<Mutex<PerCaller<tokio::sync::Mutex<()>>>> = LazyLock::new
 pub(super) struct Room {
     driver: Arc<Driver>,
     app: AppId,
+    account: Account,
     charge: Charge,
     /// The most bytes of each form.
     limit: u64,
@@ -35,11 +36,12 @@ pub(super) struct Room {
 }
 
 impl Room {
-    pub(super) fn new(driver: &Arc<Driver>, app: &AppId, charge: Charge, limit: u64) -> Self {
+    pub(super) fn new(driver: &Arc<Driver>, app: &AppId, account: &Account, limit: u64) -> Self {
         Self {
             driver: Arc::clone(driver),
             app: app.clone(),
-            charge,
+            account: account.clone(),
+            charge: account.charge(0),
             limit,
             abandoned: None,
         }
@@ -72,6 +74,12 @@ impl Room {
         .await
     }
 
+    /// Charges a payload for as long as a response needs it, if the user has room for it.
+    pub(super) fn pin(&self, payload: &Payload) -> Result<Charge, Problem> {
+        self.check_memory(payload.len() as u64)?;
+        Ok(self.account.charge(payload.len() as u64))
+    }
+
     /// Converts what a response carries. `may_refuse`: the client can ask for it again, if memory is short now.
     pub(super) async fn write(
         self,
@@ -86,10 +94,8 @@ impl Room {
                 }
                 match room.check_memory(bytes) {
                     Err(shortage) if may_refuse => return Err(shortage),
-                    // The node evicts only after an input, and a quiet server has none.
-                    Err(_) => room
-                        .driver
-                        .drive(|state, now| state.node().handle_timeout(now)),
+                    // The node evicts only when it is driven, and a quiet server has no other input.
+                    Err(_) => room.driver.drive(|_, _| {}),
                     Ok(()) => {}
                 }
                 room.resize(bytes)

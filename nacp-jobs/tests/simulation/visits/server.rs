@@ -205,6 +205,7 @@ impl Server {
                 match (self.endpoint).plan_visit(now, app, wish.name.into(), is_call, wish.verb) {
                     Ok(Plan::Send(errand)) => client.stage = Stage::Admitted(errand),
                     Ok(Plan::Reply(reply)) => return Some(Ok(reply)),
+                    Ok(Plan::Failure(failure)) => return Some(failure.into_reply()),
                     Err(problem) => return Some(Err(problem)),
                 }
             }
