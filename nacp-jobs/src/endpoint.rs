@@ -16,18 +16,16 @@ mod streams;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use nacp_link::{Answer, Node, Refused, RunningId, Token, Undelivered};
+use nacp_link::{Answer, Node, Token, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 
 use crate::calling::caller::CallerInputs;
-use crate::calling::dispatcher::{Dispatcher, DispatcherInputs, Parts};
+use crate::calling::dispatcher::{DispatcherInputs, Parts};
 use crate::calling::holder::HolderInputs;
-use crate::calling::submission::{Placement, Submission};
 use crate::config::{Config, WORKER_REDIAL};
 use crate::directory::{Announcer, Directory, Feed};
-use crate::effect::Outcome;
 use crate::hub::HubInputs;
-use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
+use crate::ids::{HandlerId, RunId, StreamOwner};
 use crate::io::Io;
 use crate::owner::controls::Operator;
 use crate::stream::Streams;

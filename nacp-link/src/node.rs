@@ -23,34 +23,24 @@ mod updating;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
-use nacp_proto::{
-    Accepted, AppId, Close, Compact, Decl, Inbound, Instance, LinkId, MessageId, Native, PeerInfo,
-    Register,
-};
-use nacp_queue::Load;
+use nacp_proto::{AppId, Decl, Inbound, Instance, Native};
 use slotmap::SlotMap;
 
 use crate::ids::LinkKey;
-use crate::link::{Due, LastHeartbeat, Link, RoundTrip, Route, Stamp, Submission};
+use crate::link::Link;
 use crate::login::Logins;
 use crate::out::Out;
-use crate::peer::{Ack, Peer, Stage, Submitter};
+use crate::peer::{Peer, Stage};
 use crate::report::Interest;
-use crate::timers::{Alarm, Timer};
 use crate::wire_level::WireLevel;
-use crate::{
-    AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
-    NodeInfo, PeerId, Source, Terms, Token, Totals, Transmit, Wish,
-};
-use capacity::Limit;
+use crate::{Cause, Config, ConfigError, DialId, Event, PeerId, Source, Transmit, Wish};
 use draining::Delivery;
 use ending::Phase;
 use evicted::EvictedLinks;
 use gateway::{Fabric, Watchers};
 use memory::Memory;
 use registration::{Admission, Admitted, Dials};
-use routing::{Absences, Gateways, Introduced, Links, Refusals, Via};
+use routing::{Absences, Gateways, Links, Refusals};
 
 /// The ability by which apps behind a gateway introduce themselves.
 const INTRODUCE: &str = "NApp.introduce";

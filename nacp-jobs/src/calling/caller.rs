@@ -16,17 +16,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Payload, RequestKind, Signal};
+use nacp_link::{Answer, Refused, Token, Undelivered};
+use nacp_proto::{AppId, RequestKind, Signal};
 
 use super::submission::Submission;
-use crate::decision::{Evidence, Repeat, Routing, is_transient};
+use crate::decision::{Repeat, Routing, is_transient};
 use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, PROBE, Timer, backoff};
 use crate::wire::Status;
-use call::{Acceptance, Call, ProgressGap};
+use call::{Call, ProgressGap};
 pub(crate) use holding::HoldNote;
 pub(crate) use inputs::CallerInputs;
 use release::{Detached, Loss};

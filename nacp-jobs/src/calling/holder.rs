@@ -30,7 +30,6 @@ pub use holds::HoldError;
 pub(crate) use holds::Holds;
 pub(crate) use inputs::HolderInputs;
 use queues::{Queues, RETRY};
-use terms::Limit;
 pub(crate) use terms::Terms;
 
 #[derive(Debug, Default)]

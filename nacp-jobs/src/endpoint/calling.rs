@@ -1,6 +1,16 @@
 //! The driver's operations on the jobs that it submits.
 
-use super::*;
+use std::time::{Duration, Instant};
+
+use nacp_link::{Answer, Refused, RunningId, Token, Undelivered};
+use nacp_proto::{AppId, MessageId, Payload, Signal};
+
+use super::Endpoint;
+use crate::calling::caller::CallerInputs as _;
+use crate::calling::dispatcher::{Dispatcher, Parts};
+use crate::calling::submission::{Placement, Submission};
+use crate::effect::Outcome;
+use crate::ids::{CallId, StreamOwner};
 
 /// The caller. Each call must be [released](Self::release) or [cancelled](Self::cancel), before or after it finishes.
 impl Endpoint {

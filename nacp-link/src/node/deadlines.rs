@@ -1,6 +1,14 @@
 //! Fires timers, and sends heartbeats.
 
-use super::*;
+use std::time::{Duration, Instant};
+
+use nacp_proto::Close;
+
+use super::Node;
+use crate::Cause;
+use crate::ids::LinkKey;
+use crate::link::{Due, LastHeartbeat};
+use crate::timers::Timer;
 
 /// A timer this late means that the process was suspended and has unread input, so it is no
 /// evidence against a peer.

@@ -1,7 +1,14 @@
 //! Both sides of a drain: the wait for responses to be delivered (specification, 12.4), and a dialler that leaves early (4.10).
 
-use super::*;
-use crate::RunningId;
+use std::time::{Duration, Instant};
+
+use nacp_proto::{AppId, MessageId};
+
+use super::Node;
+use crate::ids::LinkKey;
+use crate::link::Link;
+use crate::timers::{Alarm, Timer};
+use crate::{Cause, LinkState, RunningId, Token};
 
 /// An app that is offline for longer is not waited for. Among many apps one is always gone, and would prolong every deploy.
 const SHORT_OUTAGE: Duration = Duration::from_secs(15);

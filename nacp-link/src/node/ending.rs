@@ -1,10 +1,14 @@
 //! Disconnecting and termination (specification, sections 4.5 and 12).
 
-use nacp_proto::Body;
+use std::time::Instant;
 
-use super::*;
-use crate::RunningId;
+use nacp_proto::{AppId, Body, Close};
+
+use super::Node;
 use crate::farewell::Farewell;
+use crate::ids::LinkKey;
+use crate::timers::{Alarm, Timer};
+use crate::{Cause, DialError, Event, LinkState, RunningId, Token};
 
 /// The progress of a shutdown.
 #[derive(Debug)]

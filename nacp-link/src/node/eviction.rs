@@ -2,8 +2,12 @@
 
 use std::cmp::Reverse;
 
-use super::*;
+use hashbrown::HashMap;
+
+use super::Node;
+use crate::PeerId;
 use crate::consumer::Consumer;
+use crate::ids::LinkKey;
 use crate::link::Unread;
 use crate::peer::receipt_validity;
 use crate::report::Reason;

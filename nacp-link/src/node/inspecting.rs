@@ -1,6 +1,15 @@
 //! Snapshots of the node and its links.
 
-use super::*;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nacp_proto::{AppId, PeerInfo};
+use nacp_queue::Load;
+
+use super::Node;
+use crate::link::Link;
+use crate::peer::Stage;
+use crate::{DialId, LinkInfo, LinkState, NodeInfo, PeerId, Totals};
 
 impl Node {
     /// Returns a snapshot of the node.

@@ -1,6 +1,14 @@
 //! Creation, state transitions and removal of links (specification, section 4).
 
-use super::*;
+use std::sync::Arc;
+
+use nacp_proto::{AppId, Close, Native};
+
+use super::Node;
+use crate::Cause;
+use crate::ids::LinkKey;
+use crate::link::Link;
+use crate::peer::Stage;
 
 impl Node {
     /// Returns an app's link, creating it if there is capacity. `is_connected`: the app has its own connection.

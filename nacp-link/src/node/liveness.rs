@@ -1,7 +1,15 @@
 //! Signs of life of linked apps (specification, sections 4.3, 4.7 and 4.8).
 
-use super::*;
-use crate::link::Deferral;
+use std::time::{Duration, Instant};
+
+use nacp_proto::AppId;
+
+use super::Node;
+use crate::ids::LinkKey;
+use crate::link::{Deferral, Link};
+use crate::peer::Stage;
+use crate::wire_level::WireLevel;
+use crate::{Cause, LinkState, PeerId};
 
 impl Node {
     /// Reports that more bytes of an incomplete message have arrived, which defers timeouts on both sides.

@@ -1,12 +1,16 @@
 //! Memory accounting across links (specification, section 6).
 
-use super::*;
+use nacp_proto::{Account, AppId, Close, Decoded, MessageType, Payload};
+
+use super::Node;
 use crate::consumer::{Accounts, Consumer};
+use crate::ids::LinkKey;
+use crate::link::Link;
+use crate::peer::Stage;
 use crate::report::Reason;
 use crate::retained::{ArgumentCharge, MIN_RETAINED};
 use crate::sharing::Sharing;
-use crate::{Answer, Requested};
-use nacp_proto::{Account, Decoded, MessageType, Payload};
+use crate::{Answer, Cause, Config, PeerId, Requested};
 
 /// Relayed bytes that may wait for a destination even when memory is short.
 const RELAY_ALLOWANCE: u64 = 64 << 10;

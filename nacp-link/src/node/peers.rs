@@ -1,8 +1,15 @@
 //! The life of a connection, and what its transport has accepted.
 
-use super::*;
+use std::time::Instant;
+
+use nacp_proto::{Accepted, Close};
+
+use super::capacity::Limit;
+use super::{Node, Origin};
 use crate::consumer::Consumer;
+use crate::peer::{Peer, Stage, Submitter};
 use crate::report::Reason;
+use crate::{Cause, DialError, PeerId, Source};
 
 impl Node {
     /// Adds a new connection. It is closed at once if it exceeds a limit.

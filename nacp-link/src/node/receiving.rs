@@ -1,16 +1,23 @@
 //! The receive path (specification, section 8).
 
-use super::gateway::lane_of;
-use super::routing::is_no_route;
-use super::*;
-use crate::farewell::Farewell;
-use crate::link::{HEARTBEAT, KEEPALIVE, SEGMENT};
-use crate::peer::RECEIPT;
-use crate::report::{MessageReport, Reason};
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use nacp_proto::{
-    Body, Decoded, EnvelopeRef, Message, MessageType, Payload, RequestKind, Response,
+    Body, Compact, Decoded, EnvelopeRef, Inbound, Message, MessageId, MessageType, Payload,
+    RequestKind, Response,
 };
+
+use super::gateway::lane_of;
+use super::routing::{Introduced, is_no_route};
+use super::{INTRODUCE, Node};
+use crate::farewell::Farewell;
+use crate::ids::LinkKey;
+use crate::link::{HEARTBEAT, KEEPALIVE, SEGMENT};
+use crate::peer::{Ack, RECEIPT, Stage};
+use crate::report::{MessageReport, Reason};
+use crate::wire_level::WireLevel;
+use crate::{Cause, DialError, DialId, PeerId};
 
 /// How long the answer to an unregister may take to be accepted.
 const FAREWELL: Duration = Duration::from_secs(1);

@@ -13,9 +13,16 @@ pub(super) use admission::Admission;
 pub(super) use admitted::Admitted;
 pub(super) use dials::Dials;
 
-use super::*;
-use crate::Admittance;
+use std::time::{Duration, Instant};
+
+use nacp_proto::{LinkId, Native, PeerInfo};
+
+use super::Node;
 use crate::consumer::Consumer;
+use crate::ids::LinkKey;
+use crate::link::{RoundTrip, Route};
+use crate::peer::Stage;
+use crate::{Admittance, PeerId, Terms, Transmit};
 
 impl Node {
     /// Returns our register information. Extensions are omitted for an unnamed target.

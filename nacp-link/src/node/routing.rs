@@ -12,12 +12,14 @@ pub(super) use introductions::{Introduced, Via};
 pub(super) use links::Links;
 pub(super) use refusals::Refusals;
 
-use super::*;
+use nacp_proto::{AppId, Body, EnvelopeRef, Inbound, Outcome};
+
+use super::Node;
+use crate::ids::LinkKey;
 use crate::out::is_aside;
 use crate::peer::RECEIPT;
 use crate::report::Reason;
-use crate::{Admittance, Undelivered};
-use nacp_proto::{Body, EnvelopeRef, Outcome};
+use crate::{Admittance, Cause, LinkState, PeerId, Undelivered};
 use refusals::is_reason;
 
 impl Node {

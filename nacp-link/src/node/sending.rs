@@ -1,12 +1,17 @@
 //! The application's send commands.
 
-use nacp_proto::{Body, Payload, Signal, Text};
+use std::time::Instant;
 
-use super::*;
-use crate::link::{SegmentLimits, signal_body, subscribe_body};
+use nacp_proto::{AppId, Body, MessageId, Payload, Signal, Text};
+
+use super::Node;
+use crate::ids::LinkKey;
+use crate::link::{Link, SegmentLimits, signal_body, subscribe_body};
+use crate::out::Out;
 use crate::report::Reason;
 use crate::{
-    Answer, Login, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Undelivered,
+    Answer, LinkState, Login, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Token,
+    Undelivered,
 };
 
 impl Node {

@@ -1,6 +1,8 @@
 //! What follows every input and command: the changed links submit their records and set their alarms.
 
-use super::*;
+use super::Node;
+use crate::PeerId;
+use crate::link::Submission;
 
 /// The most inputs that share one update of links and memory.
 const MAX_DEFERRED_UPDATES: u8 = 32;

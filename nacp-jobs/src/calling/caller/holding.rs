@@ -1,7 +1,14 @@
 //! Requests that have not started: they go back to the holder or the dispatcher, with their signals (specification, 18.2).
 
-use super::*;
-use crate::decision::Delay;
+use nacp_link::Settlement;
+
+use super::Caller;
+use super::call::Call;
+use super::state::{Input, Stage, State, Streams};
+use crate::calling::submission::Submission;
+use crate::decision::{Delay, Routing};
+use crate::ids::CallId;
+use crate::io::Io;
 
 /// What the holder must know about one of its jobs.
 #[derive(Debug)]

@@ -1,11 +1,20 @@
 //! The events and timers that an endpoint passes to its caller.
 
 use std::fmt::Debug;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use nacp_proto::Text;
+use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, Payload, Text};
 
-use super::*;
+use super::call::{Acceptance, ProgressGap};
+use super::holding::HoldNote;
+use super::state::{Input, State, Streams};
+use super::{Caller, MIN_WATCH, Note};
+use crate::decision::Evidence;
+use crate::effect::{Effect, Outcome};
+use crate::ids::CallId;
+use crate::io::{Io, Timer};
+use crate::wire::Status;
 
 /// Every endpoint routes these. As a trait object, the caller is linked only into the programs that submit jobs.
 pub(crate) trait CallerInputs: Debug + Send + Sync {

@@ -5,10 +5,13 @@
 
 use std::ops::Bound;
 
-use nacp_proto::{MessageId, Native};
+use nacp_link::{Refused, Token, Undelivered};
+use nacp_proto::{AppId, MessageId, Native, Signal};
 
+use super::Caller;
 use super::signals::Signals;
-use super::*;
+use crate::ids::CallId;
+use crate::io::Io;
 
 /// What a finished call has yet to deliver to its last request. It lasts no longer than that request's session.
 #[derive(Debug)]

@@ -2,11 +2,19 @@
 
 use std::time::Duration;
 
-use super::*;
+use nacp_link::{Event, Settlement, StreamEnd, Token};
+
+use super::HolderInputs as _;
+use super::entry::{Entry, Kind};
+use super::queues::RETRY;
+use super::terms::Limit;
+use super::{Holder, stream_of};
 use crate::calling::caller::HoldNote;
 use crate::decision;
 use crate::decision::{Decision, Delay, Ending, Evidence, Intent, Repeat, Routing, decide};
-use crate::io::{backoff, result_of};
+use crate::effect::Effect;
+use crate::ids::CallId;
+use crate::io::{Io, backoff, result_of};
 
 /// The first and the longest delay before a subscribe is repeated that may have crashed its app.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));

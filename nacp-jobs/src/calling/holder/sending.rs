@@ -1,10 +1,18 @@
 //! New requests, and their cancellation. A request is held only if it has no link, or older ones are waiting.
 
-use super::entry::Subscription;
-use super::*;
+use std::time::Instant;
+
+use nacp_link::{Login, Refused, Request, StreamId, Token, Undelivered};
+use nacp_proto::{AppId, Text};
+
+use super::entry::{Entry, Kind, Subscription};
+use super::terms::{Limit, Terms};
+use super::{Holder, stream_of};
 use crate::calling::caller::Caller;
 use crate::calling::submission::Submission;
 use crate::decision::Routing;
+use crate::ids::CallId;
+use crate::io::Io;
 
 impl Holder {
     pub(super) fn add_call(

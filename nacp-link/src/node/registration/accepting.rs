@@ -1,14 +1,24 @@
 //! Registration and admission on the accepting side (specification, sections 4.2 and 10).
 
+use std::time::{Duration, Instant};
+
+use nacp_proto::{
+    AppId, Body, Close, Decoded, Inbound, MessageId, Native, Payload, PeerInfo, Register, Response,
+    Version,
+};
+
 use super::admission::Pending;
-use super::*;
-use crate::compression;
+use crate::ids::LinkKey;
 use crate::legacy_wire::is_legacy_register;
-use crate::peer::{Ack, Applicant};
+use crate::node::Node;
+use crate::node::capacity::Limit;
+use crate::node::routing::Introduced;
+use crate::peer::{Ack, Applicant, Stage};
 use crate::relay_window::RelayWindow;
 use crate::report::Reason;
-use crate::{Admittance, Authorize, Verdict};
-use nacp_proto::{Body, Decoded, Payload, Response, Version};
+use crate::{
+    Admittance, Authorize, AuthorizeId, Cause, Event, PeerId, Source, Terms, Verdict, compression,
+};
 
 impl Node {
     /// Returns how long a listener should accept nothing and then ask again, because a new connection would close one that has yet

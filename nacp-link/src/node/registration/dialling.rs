@@ -1,13 +1,19 @@
 //! Registration on the dialling side (specification, section 4.1).
 
-use super::*;
-use crate::Settlement;
-use crate::compression;
+use std::time::Instant;
+
+use nacp_proto::{
+    AppId, Body, Close, EnvelopeRef, Outcome, Payload, PeerInfo, Register, Response, Version,
+};
+
+use crate::link::Link;
 use crate::login::UserTag;
+use crate::node::Node;
 use crate::node::evicted::reports_eviction;
+use crate::peer::{Ack, Stage};
 use crate::relay_window::RelayWindow;
 use crate::report::Reason;
-use nacp_proto::{Body, EnvelopeRef, Outcome, Payload, Response, Version};
+use crate::{DialError, DialId, PeerId, Settlement, Token, compression};
 
 impl Node {
     /// Connects to `target`, or with `None` to any app at the dialled address. If that app is a gateway, this node uses

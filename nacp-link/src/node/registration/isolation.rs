@@ -1,11 +1,15 @@
 //! The user of each link, at a node that isolates its users (specification, 20.1 and 20.3.1).
 
-use nacp_proto::Payload;
+use std::sync::Arc;
 
-use super::*;
+use nacp_proto::{AppId, Close, Payload};
+
 use crate::consumer::Consumer;
+use crate::ids::LinkKey;
+use crate::link::Link;
 use crate::login::{KnownAs, UserTag};
-use crate::{RunningId, UserId, Verdict};
+use crate::node::Node;
+use crate::{Cause, PeerId, RunningId, Terms, UserId, Verdict};
 
 impl Node {
     /// Gives each admitted link a [`UserId`], asks the permissions about that, and sends each app the `hash` of its user.

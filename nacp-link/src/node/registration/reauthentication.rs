@@ -1,8 +1,13 @@
 //! Keeps this node from sending one user's requests as another (specification, 20.3).
 
-use super::*;
+use std::time::Instant;
+
+use nacp_proto::AppId;
+
+use crate::ids::LinkKey;
 use crate::login::UserTag;
-use crate::{Login, Refused, Settlement, Undelivered};
+use crate::node::Node;
+use crate::{Cause, DialError, DialId, Event, LinkState, Login, Refused, Settlement, Undelivered};
 
 impl Node {
     /// Closes the connections that this node has dialled, and ends its attempts with [`DialError::Reauthenticating`]. The driver

@@ -1,9 +1,19 @@
 //! The principal, expiry and value of an admission (specification, section 10.1).
 
-use super::*;
-use crate::peer::EXPIRY;
+use std::time::Instant;
+
+use nacp_proto::{AppId, Close, Native};
+
+use crate::ids::LinkKey;
+use crate::link::Link;
+use crate::node::Node;
+use crate::node::routing::{Introduced, Via};
+use crate::peer::{Ack, EXPIRY, Stage, Submitter};
 use crate::report::Reason;
-use crate::{PolicyValue, RunningId, Verdict};
+use crate::wire_level::WireLevel;
+use crate::{
+    Admittance, AuthorizeId, Cause, LinkState, PeerId, PolicyValue, RunningId, Terms, Verdict,
+};
 
 impl Node {
     /// Declares that the policy sets [`Terms`]. Call it before the first connection.

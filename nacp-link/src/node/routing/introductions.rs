@@ -1,14 +1,25 @@
 //! Introductions, which replace the register between apps that reach each other through a gateway.
 
-use super::*;
-use nacp_proto::{Decoded, Payload, RequestKind, Response, Text};
+use std::time::Duration;
+
+use nacp_proto::{
+    AppId, Body, Decoded, Instance, MessageId, Native, Outcome, Payload, PeerInfo, RequestKind,
+    Response, Text,
+};
 use serde::{Deserialize, Serialize};
 
+use super::is_no_route;
+use super::refusals::is_reason;
 use crate::extra_keys::extend;
-use crate::link::{CurrentMessages, RelayLimits};
+use crate::ids::LinkKey;
+use crate::link::{CurrentMessages, Link, RelayLimits, RoundTrip, Route, Stamp};
 use crate::login::{KnownAs, UserTag};
 use crate::node::gateway::is_watched;
+use crate::node::{INTRODUCE, Node};
 use crate::out::{NO_PLACE, is_aside};
+use crate::peer::Ack;
+use crate::report::Reason;
+use crate::{Admittance, Cause, LinkState, PeerId, Terms};
 
 /// Limits the list of requests in an introduction. It may wait for a policy, or reach a successor with a lower size limit.
 const MAX_INTRODUCTION_BYTES: u64 = 2048;
