@@ -16,14 +16,33 @@ use axum::routing::{MethodFilter, MethodRouter, on};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::upgrade::downcast;
-use nacp_net::{Channel, TransportError, Upgrade};
+use nacp_net::{Channel, SharedPort, TransportError, Upgrade};
 use tokio::net::TcpStream;
 
 #[cfg(feature = "http")]
 pub use self::http::http;
 use crate::NApp;
-pub use crate::extension::RouteError;
-use crate::extension::{Extension, Settings};
+
+/// Why an app must not be served on a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RouteError {
+    /// Any client could connect.
+    #[error(
+        "refusing to serve a route without authentication: set a policy, or call `admit_everybody`"
+    )]
+    NoPolicy,
+    /// Any admitted client could list, read and abort the others' jobs.
+    #[error(
+        "refusing to serve a route on which users share their jobs: call `isolate_users`, or set `rights`"
+    )]
+    NoIsolation,
+    /// Any admitted client could work on the hub's jobs.
+    #[error(
+        "refusing to serve a hub on a route while any app may work on its jobs: grant `Allowed::offer` to the workers"
+    )]
+    OpenHub,
+}
 
 /// Returns a route on which clients connect to the app by WebSocket, over HTTP/1.1 or, with axum's feature `http2`, over HTTP/2.
 ///
@@ -98,17 +117,25 @@ pub fn openapi<S: crate::typescript::Services>(base: &str) -> serde_json::Value 
 
 struct Route {
     app: NApp,
-    settings: Settings,
+    port: SharedPort,
     /// Warns that the clients' addresses are unknown.
     warning: Once,
 }
 
 impl Route {
     fn new(app: &NApp) -> Result<Arc<Self>, RouteError> {
-        // Every builder sets them, and an app that was assembled otherwise has chosen nothing.
-        let extension = app.driver().extension::<Extension>();
+        let exposure = app.driver().exposure();
+        if !exposure.has_policy && !exposure.admits_everybody {
+            return Err(RouteError::NoPolicy);
+        }
+        if exposure.is_open_hub {
+            return Err(RouteError::OpenHub);
+        }
+        if !exposure.separates_users && !exposure.admits_everybody {
+            return Err(RouteError::NoIsolation);
+        }
         Ok(Arc::new(Self {
-            settings: extension.map_or(Err(RouteError::NoPolicy), |it| it.route.clone())?,
+            port: exposure.sockets.shared_port(),
             app: app.clone(),
             warning: Once::new(),
         }))
@@ -120,7 +147,7 @@ impl Route {
         request: &Request,
         remote: Option<SocketAddr>,
     ) -> Result<Upgrade, TransportError> {
-        let checked = self.settings.port.check(request);
+        let checked = self.port.check(request);
         checked.inspect_err(|why| self.app.driver().report_refusal(remote, why))
     }
 

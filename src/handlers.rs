@@ -48,6 +48,9 @@ pub struct DuplicateHandler {
 macro_rules! handlers_of {
     ($type:ident) => {
         /// # Single handlers
+        ///
+        /// These register a handler by its name. Prefer a [service](mod@crate::service) where a trait fits. The raw forms skip the
+        /// conversion of the argument and the result, for speed.
         impl $type {
             /// Registers an ability handled by an async closure; see [`IntoAbility`].
             pub fn ability<Shape>(self, name: &str, closure: impl IntoAbility<Shape>) -> Self {
@@ -59,6 +62,7 @@ macro_rules! handlers_of {
 
             /// Registers the handler of an [`Ability`](crate::Ability), as [`ability`](Self::ability) does. Its argument and
             /// result must have the contract's types.
+            #[doc(hidden)]
             pub fn serve<Shape, A, R>(
                 self,
                 ability: crate::Ability<A, R>,
@@ -77,6 +81,7 @@ macro_rules! handlers_of {
             }
 
             /// Registers an ability handled by an [`AbilityHandler`].
+            #[doc(hidden)]
             pub fn ability_with(self, name: &str, handler: impl AbilityHandler) -> Self {
                 let handler = Box::new(handler);
                 self.with(|handlers| handlers.insert_ability(entry(name), handler))
@@ -90,6 +95,7 @@ macro_rules! handlers_of {
             }
 
             /// Registers the handler of a [`JobType`](crate::JobType); see [`IntoTypedJob`](crate::IntoTypedJob).
+            #[doc(hidden)]
             pub fn serve_job<A, R, P>(
                 self,
                 job: crate::JobType<A, R, P>,
@@ -111,6 +117,7 @@ macro_rules! handlers_of {
             }
 
             /// Registers a job handled by a [`JobHandler`].
+            #[doc(hidden)]
             pub fn job_with(self, name: &str, handler: impl JobHandler) -> Self {
                 let handler = Box::new(handler);
                 self.with(|handlers| handlers.insert_job(entry(name), handler))

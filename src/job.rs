@@ -54,7 +54,6 @@ impl JobItem {
 
 /// A job request, returned by [`NApp::run`](crate::NApp::run). Resolves to a [`Job`] once the link
 /// has queued the request; the worker can still refuse it.
-/// From a [`JobType`](crate::JobType), `J` is a [`TypedJob`](crate::TypedJob).
 ///
 /// # Cancel safety
 ///

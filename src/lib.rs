@@ -61,15 +61,16 @@
 // Lets docs.rs show which feature an item needs.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+// The API reference lists the methods of `NApp` in the order of these modules.
 mod builder;
+mod napp;
+
 mod call;
 mod closures;
 mod compat;
 mod connect;
 mod context;
 mod contract;
-#[cfg(any(feature = "axum", feature = "tls"))]
-mod extension;
 mod group;
 mod handler;
 mod handlers;
@@ -77,7 +78,6 @@ mod job;
 mod members;
 #[cfg(feature = "metrics")]
 mod metrics;
-mod napp;
 mod operator;
 mod policy;
 #[cfg(feature = "schema")]

@@ -22,7 +22,7 @@
 //! let builder = NApp::builder("shop").wrap(require_tenant);
 //! ```
 //!
-//! Middleware is part of the handler. Requests enter it in [start order](crate::serving::AbilityHandler#start-order), after
+//! Middleware is part of the handler. Requests enter it in [start order](crate::serving#start-order), after
 //! `sequential` and `at_most`, and metrics record its outcome. An app's middleware runs before a set's, each in the order of the `wrap` calls.
 //!
 //! It does not see a request that starts no handler: one that joins a keyed job or gets its retained result, one that this app queues

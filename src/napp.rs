@@ -58,83 +58,8 @@ impl Drop for Owner {
     }
 }
 
-/// # Identity and handles
-impl NApp {
-    pub(crate) fn new(driver: Arc<Driver>) -> Self {
-        Self {
-            route: Route::shared(&driver),
-            _owner: Some(Arc::new(Owner(driver))),
-        }
-    }
-
-    pub(crate) fn unowned(driver: &Arc<Driver>) -> Self {
-        Self {
-            route: Route::shared(driver),
-            _owner: None,
-        }
-    }
-
-    /// Encodes an application value in the app's form.
-    pub(crate) fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Payload, PayloadError> {
-        self.driver().form().encode(value)
-    }
-
-    #[inline]
-    pub(crate) fn driver(&self) -> &Arc<Driver> {
-        self.route.driver()
-    }
-
-    #[inline]
-    fn outgoing(
-        &self,
-        to: impl IntoAppId,
-        name: &str,
-        argument: Result<Payload, PayloadError>,
-    ) -> Outgoing {
-        Outgoing::addressed(&self.route, to.into_app_id(), name, argument)
-    }
-
-    /// Returns a weak handle, which does not keep the app alive. Its operations fail with
-    /// `terminated` once the app has stopped.
-    #[doc(alias = "downgrade")]
-    #[must_use]
-    pub fn to_unowned(&self) -> Self {
-        Self {
-            route: Arc::clone(&self.route),
-            _owner: None,
-        }
-    }
-
-    /// Returns the app's id.
-    pub fn app_id(&self) -> &AppId {
-        self.driver().app_id()
-    }
-
-    /// Returns the bound IP addresses and ports. Listeners without one are omitted.
-    #[doc(alias = "local_addr")]
-    pub fn listen_addrs(&self) -> Vec<SocketAddr> {
-        let listens = self.driver().listening().iter();
-        listens.filter_map(|(_, addr)| *addr).collect()
-    }
-
-    /// Returns the address of every listener, in the form that [`connect`](Self::connect) accepts.
-    pub fn listen_addresses(&self) -> Vec<String> {
-        let listens = self.driver().listening().iter();
-        listens.map(|(address, _)| address.clone()).collect()
-    }
-}
-
 /// # Connections
 impl NApp {
-    /// Rechecks running work against the current [permissions](crate::Builder::rights).
-    ///
-    /// Requests that are no longer allowed fail with `forbidden`; a keyed job continues without
-    /// those callers. New requests and events are always checked against the current permissions.
-    #[doc(alias = "revoke")]
-    pub fn revise_rights(&self) {
-        self.driver().revise_rights();
-    }
-
     /// Connects to a [`Target`], usually given as `[APP@]ADDRESS`.
     ///
     /// # Errors
@@ -261,6 +186,7 @@ impl NApp {
     /// # Errors
     ///
     /// Once awaited: [`RequestError`].
+    #[doc(hidden)]
     pub fn request_detached(&self, call: DetachedCall) -> RawRequest {
         let call = call.attach(&self.route);
         RawRequest { call }
@@ -438,6 +364,133 @@ impl NApp {
     }
 }
 
+/// # Shutting down
+impl NApp {
+    /// Shuts the app down gracefully and waits for the shutdown to finish.
+    ///
+    /// Stops accepting calls, fails operations queued for offline peers, and unregisters from
+    /// online peers within the [response timeout](crate::Builder::response_timeout). Remaining
+    /// operations then fail with `terminated`, and all sockets are closed.
+    ///
+    /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits up to 2 s for their workers.
+    ///
+    /// It then releases its job store and its generated name, so that a successor can open them. Stored and
+    /// [limited](crate::Builder::at_most) jobs have 10 s to stop first; one that runs longer keeps both until it returns.
+    ///
+    /// Repeated calls wait for the same shutdown. Handlers may call this method.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, the shutdown proceeds even if the future is dropped.
+    #[doc(alias = "shutdown")]
+    pub async fn terminate(&self) {
+        self.driver().terminate().await;
+    }
+
+    /// Takes no new jobs, and waits up to `limit` until the running ones have finished and their results are stored.
+    ///
+    /// Nothing is interrupted, so call it before [`drain`](Self::drain) if jobs have no checkpoints. Jobs that have not started
+    /// go back to their hub or caller, or stay in the store. A paused job counts as running.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, no more jobs start.
+    pub async fn finish_jobs(&self, limit: Duration) {
+        self.driver().finish_jobs(limit).await;
+    }
+
+    /// Waits up to `limit` for running jobs and ability calls, and for their callers to acknowledge the results, then
+    /// [terminates](Self::terminate). A caller that has been offline for 15 s is not waited for. Use it to replace a worker or a server.
+    ///
+    /// No more jobs start. Ability calls are served until the jobs have ended; later ones are refused, and
+    /// [`request_any`](Self::request_any) takes them elsewhere. [`forever`](Connect::forever) holds them for the next
+    /// instance. Running calls are not interrupted, so a long poll
+    /// lasts until `limit`. A handler that calls this does not wait for its own ability call.
+    ///
+    /// [Stored](crate::Builder::jobs) jobs are interrupted and may write a final checkpoint. They
+    /// resume at the next start, along with those stored during the drain.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, no more jobs start. Dropping the future skips termination, and calls may stay refused.
+    pub async fn drain(&self, limit: Duration) {
+        self.driver().drain_all(limit).await;
+        self.terminate().await;
+    }
+
+    /// Stops the app immediately: pending operations fail with `terminated`, and connections close
+    /// without unregistering. Repeated calls do nothing.
+    pub fn terminate_now(&self) {
+        self.driver().terminate_now();
+    }
+}
+
+/// # Identity and handles
+impl NApp {
+    pub(crate) fn new(driver: Arc<Driver>) -> Self {
+        Self {
+            route: Route::shared(&driver),
+            _owner: Some(Arc::new(Owner(driver))),
+        }
+    }
+
+    pub(crate) fn unowned(driver: &Arc<Driver>) -> Self {
+        Self {
+            route: Route::shared(driver),
+            _owner: None,
+        }
+    }
+
+    /// Encodes an application value in the app's form.
+    pub(crate) fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Payload, PayloadError> {
+        self.driver().form().encode(value)
+    }
+
+    #[inline]
+    pub(crate) fn driver(&self) -> &Arc<Driver> {
+        self.route.driver()
+    }
+
+    #[inline]
+    fn outgoing(
+        &self,
+        to: impl IntoAppId,
+        name: &str,
+        argument: Result<Payload, PayloadError>,
+    ) -> Outgoing {
+        Outgoing::addressed(&self.route, to.into_app_id(), name, argument)
+    }
+
+    /// Returns a weak handle, which does not keep the app alive. Its operations fail with
+    /// `terminated` once the app has stopped.
+    #[doc(alias = "downgrade")]
+    #[must_use]
+    pub fn to_unowned(&self) -> Self {
+        Self {
+            route: Arc::clone(&self.route),
+            _owner: None,
+        }
+    }
+
+    /// Returns the app's id.
+    pub fn app_id(&self) -> &AppId {
+        self.driver().app_id()
+    }
+
+    /// Returns the bound IP addresses and ports. Listeners without one are omitted.
+    #[doc(alias = "local_addr")]
+    pub fn listen_addrs(&self) -> Vec<SocketAddr> {
+        let listens = self.driver().listening().iter();
+        listens.filter_map(|(_, addr)| *addr).collect()
+    }
+
+    /// Returns the address of every listener, in the form that [`connect`](Self::connect) accepts.
+    pub fn listen_addresses(&self) -> Vec<String> {
+        let listens = self.driver().listening().iter();
+        listens.map(|(address, _)| address.clone()).collect()
+    }
+}
+
 /// # Monitoring
 impl NApp {
     /// Returns a stream of all the node's reports (`docs/protocol.md`, section 13).
@@ -522,67 +575,6 @@ impl NApp {
         let sent = now();
         self.request_raw(app, "NApp.heartbeat", heartbeat).await?;
         Ok(now().saturating_duration_since(sent))
-    }
-}
-
-/// # Shutting down
-impl NApp {
-    /// Shuts the app down gracefully and waits for the shutdown to finish.
-    ///
-    /// Stops accepting calls, fails operations queued for offline peers, and unregisters from
-    /// online peers within the [response timeout](crate::Builder::response_timeout). Remaining
-    /// operations then fail with `terminated`, and all sockets are closed.
-    ///
-    /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits up to 2 s for their workers.
-    ///
-    /// It then releases its job store and its generated name, so that a successor can open them. Stored and
-    /// [limited](crate::Builder::at_most) jobs have 10 s to stop first; one that runs longer keeps both until it returns.
-    ///
-    /// Repeated calls wait for the same shutdown. Handlers may call this method.
-    ///
-    /// # Cancel safety
-    ///
-    /// Once polled, the shutdown proceeds even if the future is dropped.
-    #[doc(alias = "shutdown")]
-    pub async fn terminate(&self) {
-        self.driver().terminate().await;
-    }
-
-    /// Takes no new jobs, and waits up to `limit` until the running ones have finished and their results are stored.
-    ///
-    /// Nothing is interrupted, so call it before [`drain`](Self::drain) if jobs have no checkpoints. Jobs that have not started
-    /// go back to their hub or caller, or stay in the store. A paused job counts as running.
-    ///
-    /// # Cancel safety
-    ///
-    /// Once polled, no more jobs start.
-    pub async fn finish_jobs(&self, limit: Duration) {
-        self.driver().finish_jobs(limit).await;
-    }
-
-    /// Waits up to `limit` for running jobs and ability calls, and for their callers to acknowledge the results, then
-    /// [terminates](Self::terminate). A caller that has been offline for 15 s is not waited for. Use it to replace a worker or a server.
-    ///
-    /// No more jobs start. Ability calls are served until the jobs have ended; later ones are refused, and
-    /// [`request_any`](Self::request_any) takes them elsewhere. [`forever`](Connect::forever) holds them for the next
-    /// instance. Running calls are not interrupted, so a long poll
-    /// lasts until `limit`. A handler that calls this does not wait for its own ability call.
-    ///
-    /// [Stored](crate::Builder::jobs) jobs are interrupted and may write a final checkpoint. They
-    /// resume at the next start, along with those stored during the drain.
-    ///
-    /// # Cancel safety
-    ///
-    /// Once polled, no more jobs start. Dropping the future skips termination, and calls may stay refused.
-    pub async fn drain(&self, limit: Duration) {
-        self.driver().drain_all(limit).await;
-        self.terminate().await;
-    }
-
-    /// Stops the app immediately: pending operations fail with `terminated`, and connections close
-    /// without unregistering. Repeated calls do nothing.
-    pub fn terminate_now(&self) {
-        self.driver().terminate_now();
     }
 }
 

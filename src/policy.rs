@@ -6,64 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use nacp_proto::{AppId, Payload};
-use nacp_runtime::{Admission, AdmissionPolicy};
 use subtle::{Choice, ConstantTimeEq};
 
-use crate::{Applicant, Builder, Decision, NApp, RegisterPolicy};
-
-/// # Sessions
-impl Builder {
-    /// Sets an async function as the [policy](Self::policy). Its [`Admission`] can have a principal, an expiry, and a value for
-    /// handlers. If it panics or takes over 10 s, the app is asked to retry later.
-    ///
-    /// It is also asked each time a native app comes online through a gateway, where there is no credential.
-    ///
-    /// ```
-    /// use std::time::Duration;
-    ///
-    /// use nacp::auth::{Admission, Applicant};
-    /// use nacp::{AbilityContext, HandlerError, NApp};
-    ///
-    /// #[derive(Clone)]
-    /// struct User(String);
-    ///
-    /// // `verify` looks up a random session token.
-    /// # async fn verify(_: &Applicant) -> Option<(User, Duration)> { None }
-    /// let server = NApp::builder("server")
-    ///     .policy_with(async |applicant: Applicant| match verify(&applicant).await {
-    ///         Some((user, left)) => Admission::admit().principal(&user.0).expires_in(left).value(user),
-    ///         None => Admission::logged_out(),
-    ///     })
-    ///     .isolate_users()
-    ///     .ability("whoami", async |ctx: AbilityContext, (): ()| {
-    ///         Ok::<_, HandlerError>(ctx.extension::<User>().map(|user| user.0))
-    ///     });
-    /// ```
-    #[doc(alias("session", "principal"))]
-    pub fn policy_with<Fut>(
-        mut self,
-        policy: impl Fn(Applicant) -> Fut + Send + Sync + 'static,
-    ) -> Self
-    where
-        Fut: Future<Output = Admission> + Send + 'static,
-    {
-        self.admission_policy = Some(AdmissionPolicy::new(policy));
-        self
-    }
-
-    /// Makes jobs, streams, watches and idempotency keys belong to their [user](crate::auth::UserId), whichever app id it has.
-    ///
-    /// The user is the admission's [principal](Admission::principal). Without one it is the app id, which the policy must then verify.
-    /// Users may call every handler, unless [`rights`](Self::rights) restrict that, and they see and control only their own jobs. Bus
-    /// events, offers, a hub's attempts and `NApp.links` need an explicit right. Rights name the principal `ann` as `user:ann`.
-    ///
-    /// [`start`](Self::start) fails without a policy, on a hub or a gateway, and if the rights let every user control all jobs.
-    #[doc(alias("tenant", "multi_user"))]
-    pub const fn isolate_users(mut self) -> Self {
-        self.isolates_users = true;
-        self
-    }
-}
+use crate::{Applicant, Decision, NApp, RegisterPolicy};
 
 /// # Changing the user
 impl NApp {
@@ -83,6 +28,15 @@ impl NApp {
 
 /// # Revoking access
 impl NApp {
+    /// Rechecks running work against the current [permissions](crate::Builder::rights).
+    ///
+    /// Requests that are no longer allowed fail with `forbidden`; a keyed job continues without
+    /// those callers. New requests and events are always checked against the current permissions.
+    #[doc(alias = "revoke")]
+    pub fn revise_rights(&self) {
+        self.driver().revise_rights();
+    }
+
     /// Authenticates the apps on accepted connections again, after the policy's data or the CA has changed. Closes the
     /// connections that the policy does not admit or whose certificate is no longer trusted, and returns their apps.
     ///
@@ -115,10 +69,13 @@ impl NApp {
     /// [`transport`](crate::Builder::transport). The previous configuration then stays in use.
     #[cfg(feature = "tls")]
     pub fn reload_tls(&self, tls: crate::Tls) -> Result<(), crate::TlsError> {
-        let extension = self.driver().extension::<crate::extension::Extension>();
-        let custom = || crate::TlsError::Config("the app has a custom transport".into());
-        let sockets = extension.and_then(|it| it.sockets.as_ref());
-        sockets.ok_or_else(custom)?.reload_tls(tls)
+        let exposure = self.driver().exposure();
+        if exposure.has_custom_transport {
+            return Err(crate::TlsError::Config(
+                "the app has a custom transport".into(),
+            ));
+        }
+        exposure.sockets.reload_tls(tls)
     }
 }
 

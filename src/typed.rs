@@ -1,4 +1,4 @@
-//! The contexts, handles and streams of [contracts](crate::JobType). Each dereferences to its untyped counterpart.
+//! The contexts, handles and streams of typed jobs. Each dereferences to its untyped counterpart.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -171,6 +171,9 @@ impl<P> fmt::Debug for EventStream<P> {
     }
 }
 
+/// A queue with room for more gives half of it back whenever three quarters are unused, so that a burst leaves nothing behind.
+const KEPT_ITEMS: usize = 1024;
+
 /// The end of the queue that the listener holds. With it goes the queue's future.
 pub(crate) struct Sender<P> {
     queue: Arc<Queue<P>>,
@@ -254,6 +257,10 @@ impl<P> Queue<P> {
     fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<StreamItem<P>>> {
         let mut state = self.lock();
         if let Some(item) = state.items.pop_front() {
+            let room = state.items.capacity();
+            if room > KEPT_ITEMS && state.items.len() <= room / 4 {
+                state.items.shrink_to(KEPT_ITEMS.max(room / 2));
+            }
             return Poll::Ready(Some(item));
         }
         if state.is_closed {
@@ -281,5 +288,30 @@ fn wake_unlocked<P>(mut state: MutexGuard<'_, State<P>>) {
     drop(state);
     if let Some(waker) = waker {
         waker.wake();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drained_stream_releases_the_memory_of_a_burst() {
+        let (_sender, queue) = channel(&Pattern::parse("a").unwrap(), NonZeroUsize::MAX);
+        let name: Arc<str> = "a".into();
+        for payload in 0..100_000 {
+            let (name, missed) = (Arc::clone(&name), 0);
+            queue.push(StreamItem {
+                name,
+                payload,
+                missed,
+            });
+        }
+        let mut cx = Context::from_waker(Waker::noop());
+        for expected in 0..100_000 {
+            let payload = queue.poll(&mut cx).map(|item| item.map(|it| it.payload));
+            assert_eq!(payload, Poll::Ready(Some(expected)));
+        }
+        assert_eq!(queue.lock().items.capacity(), KEPT_ITEMS);
     }
 }

@@ -2,8 +2,16 @@
 //!
 //! A part owns its fields and deadlines, and never refers to the node.
 
-mod capacity;
+// The API reference lists the methods in the order of these modules, so those that every driver needs come first.
+mod driving;
+mod peers;
+mod receiving;
+
 mod deadlines;
+mod registration;
+mod sending;
+
+mod capacity;
 mod draining;
 mod ending;
 mod evicted;
@@ -13,11 +21,7 @@ mod inspecting;
 mod lifecycle;
 mod liveness;
 mod memory;
-mod peers;
-mod receiving;
-mod registration;
 mod routing;
-mod sending;
 mod updating;
 
 use std::sync::Arc;
@@ -33,7 +37,7 @@ use crate::out::Out;
 use crate::peer::{Peer, Stage};
 use crate::report::Interest;
 use crate::wire_level::WireLevel;
-use crate::{Cause, Config, ConfigError, DialId, Event, PeerId, Source, Transmit, Wish};
+use crate::{Cause, Config, DialId, Event, PeerId, Source, Transmit, Wish};
 use draining::Delivery;
 use ending::Phase;
 use evicted::EvictedLinks;
@@ -57,7 +61,21 @@ pub enum Origin {
 
 /// The protocol state machine of one app.
 ///
-/// Its methods form four groups:
+/// A driver needs a dozen of its methods. The crate's example `blocking_server` shows the loop.
+///
+/// | Task | Methods |
+/// | --- | --- |
+/// | start | [`new`](Self::new), and [`connect`](Self::connect) to dial |
+/// | report a connection | [`handle_connected`](Self::handle_connected), [`handle_disconnected`](Self::handle_disconnected) |
+/// | read | [`handle_message`](Self::handle_message) |
+/// | write | [`poll_transmit`](Self::poll_transmit), then [`handle_accepted`](Self::handle_accepted) |
+/// | keep time | [`poll_timeout`](Self::poll_timeout), [`handle_timeout`](Self::handle_timeout) |
+/// | call and serve | [`request`](Self::request), [`poll_event`](Self::poll_event), [`respond`](Self::respond) |
+///
+/// The node answers `NApp.heartbeat` and `NApp.introduce` itself. Other built-in abilities, such as `NApp.health`, arrive as an
+/// [`Event::Request`]. Respond to them as to any unknown name, with the reason `no-processor`.
+///
+/// All methods fall into four groups:
 /// - *inputs*, `handle_*`: network and timer events;
 /// - *commands*, plain verbs: the application's requests;
 /// - *outputs*, `poll_*`: work for the driver;
@@ -93,52 +111,8 @@ pub struct Node {
     deferred_updates: u8,
 }
 
+/// # Settings
 impl Node {
-    /// Creates a node with no peers.
-    ///
-    /// `unix_ms` is the wall clock at `now` in milliseconds since 1970, for the informative time
-    /// in messages. `seed` must be random in production, since ids come from it; the same seed and
-    /// inputs give the same outputs.
-    ///
-    /// # Errors
-    /// [`ConfigError`] names the invalid option.
-    pub fn new(
-        config: Config,
-        now: Instant,
-        unix_ms: f64,
-        seed: [u8; 32],
-    ) -> Result<Self, ConfigError> {
-        config.validate()?;
-        let config = config.merge_legacy()?;
-        config.warn_of_short_grace();
-        let mut out = Out::new(config.app_id.clone(), (now, unix_ms), seed);
-        let fabric = (config.is_gateway && config.has_fabric).then(|| Fabric::new(&mut out));
-        let memory = Memory::new(&config);
-        out.sharing = memory.sharing();
-        Ok(Self {
-            memory,
-            evicted: EvictedLinks::default(),
-            watchers: Watchers::new(config.memory_limit()),
-            fabric: fabric.map(Box::new),
-            instance: out.begin_instance(),
-            config: Arc::new(config),
-            out,
-            peers: SlotMap::with_key(),
-            admission: Admission::default(),
-            policy_sets_terms: false,
-            admitted: None,
-            dials: Dials::default(),
-            logins: Logins::default(),
-            links: Links::default(),
-            gateways: Gateways::default(),
-            refusals: Refusals::default(),
-            absences: Absences::default(),
-            phase: Phase::Running,
-            delivery: None,
-            deferred_updates: 0,
-        })
-    }
-
     /// Returns the node's AppId.
     pub fn app_id(&self) -> &AppId {
         &self.config.app_id
@@ -182,7 +156,7 @@ impl Node {
         self.links.of(app)?.session().native()
     }
 
-    /// Returns how many connections closed with [`Close::Refuse`] the driver may keep open until their peers close them. It
+    /// Returns how many connections closed with [`Close::Refuse`](nacp_proto::Close::Refuse) the driver may keep open until their peers close them. It
     /// equals [`Config::max_unregistered_peers`].
     pub fn max_lingering_peers(&self) -> usize {
         self.config.max_unregistered_peers
@@ -234,64 +208,6 @@ impl Node {
     /// Selects the reports to produce. Initially there are none.
     pub const fn set_interest(&mut self, interest: Interest) {
         self.out.set_interest(interest);
-    }
-
-    // ---- outputs
-
-    /// Returns the next action for a transport.
-    ///
-    /// Pending ACKs and events from [`notify`](Self::notify) are flushed here. Feed a whole read, or several events,
-    /// before polling, so that they are batched into one message.
-    #[must_use = "a transmit that is dropped is lost"]
-    #[inline]
-    pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        let is_idle = !self.out.has_transmits();
-        if self.out.has_touched() || (is_idle && self.has_deferred_work()) {
-            self.finish_batch();
-        }
-        self.out.poll_transmit()
-    }
-
-    #[inline]
-    fn has_deferred_work(&self) -> bool {
-        self.deferred_updates > 0
-            || self.out.has_acking()
-            || self.fabric.is_some()
-            || self.delivery.is_some()
-            || !self.memory.is_ample()
-    }
-
-    fn finish_batch(&mut self) {
-        self.update_touched();
-        self.broadcast_if_due();
-        if self.delivery.is_some() {
-            self.check_delivery();
-        }
-        while let Some(peer) = self.out.next_acking() {
-            if let Some(peer) = self.peers.get_mut(peer) {
-                peer.acks_due(&mut self.out);
-            }
-        }
-    }
-
-    /// Returns the next event for the application.
-    #[must_use = "an event that is dropped is lost"]
-    #[inline]
-    pub fn poll_event(&mut self) -> Option<Event> {
-        self.out.poll_event()
-    }
-
-    /// Returns how many events are waiting for [`poll_event`](Self::poll_event).
-    pub fn events(&self) -> usize {
-        self.out.events()
-    }
-
-    /// When [`handle_timeout`](Self::handle_timeout) must be called next; `None` while there is no
-    /// deadline. It may be earlier than anything is due.
-    #[must_use = "without the timeout nothing ever expires"]
-    #[inline]
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.out.timers.next()
     }
 
     const fn is_running(&self) -> bool {

@@ -32,6 +32,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::accepting::exposure::Exposure;
 use crate::accepting::refusals::Refusals;
 use crate::client::Route;
 use crate::clock::now;
@@ -225,6 +226,12 @@ impl Driver {
     /// Returns [`Options::extension`], if it has this type.
     pub fn extension<T: 'static>(&self) -> Option<&T> {
         self.options.extension.as_ref()?.downcast_ref()
+    }
+
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub const fn exposure(&self) -> &Exposure {
+        &self.options.exposure
     }
 
     /// Spawns a task that termination waits for.

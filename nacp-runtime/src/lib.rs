@@ -24,6 +24,8 @@ mod serving;
 mod stream;
 mod sync;
 
+#[doc(hidden)]
+pub use accepting::exposure::Exposure;
 pub use calling::call::Call;
 pub use calling::request::QueuedRequest;
 pub use calling::subscribe::EventStream;

@@ -77,7 +77,8 @@ async fn serve(
     let remote = remote_of(&request);
     let checked = route.check(&request, remote);
     let checked = checked.map_err(|why| Problem::new(403, "forbidden", why.to_string()))?;
-    let head = Head::read(name?, &request, &route.settings.forwarded_headers)?;
+    let forwarded = &route.app.driver().exposure().forwarded_headers;
+    let head = Head::read(name?, &request, forwarded)?;
     let remote = remote.unwrap_or_else(|| {
         route.warning.call_once(|| {
             tracing::warn!("the HTTP clients' addresses are unknown, so they share one throttle: provide `ConnectInfo<SocketAddr>`");

@@ -19,10 +19,20 @@ pub(super) struct Store<S> {
     load: for<'a> fn(&'a S, &'a AppId) -> Loading<'a>,
 }
 
-impl<S> Store<S> {
-    pub(super) fn load<'a>(&'a self, owner: &'a AppId) -> Loading<'a> {
-        (self.load)(&self.inner, owner)
+/// Reads the stores that an app has. A hub's may wait for another hub to stop.
+pub(super) async fn load(
+    jobs: Option<&Store<Arc<dyn JobStorage>>>,
+    hub: Option<&Store<Hub>>,
+    owner: &AppId,
+) -> Result<Vec<Resume>, StorageError> {
+    let mut loaded = Vec::new();
+    if let Some(Store { inner, load }) = jobs {
+        loaded.push(load(inner, owner).await?);
     }
+    if let Some(Store { inner, load }) = hub {
+        loaded.push(load(inner, owner).await?);
+    }
+    Ok(loaded)
 }
 
 impl Store<Arc<dyn JobStorage>> {

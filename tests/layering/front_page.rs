@@ -35,3 +35,26 @@ fn each_deprecation_names_its_release() {
         }
     }
 }
+
+/// A crate's README is also its page in the API reference and the registry, where a relative link leads nowhere.
+#[test]
+fn the_readme_of_a_library_names_files_instead_of_linking_them() {
+    let files = tracked("--stage").into_iter().map(|(_, path)| path);
+    let libraries = files.filter_map(|path| Some(path.strip_suffix("/src/lib.rs")?.to_owned()));
+    for library in libraries.filter(|it| it.starts_with("nacp-") && it != "nacp-cli") {
+        let readme = fs::read_to_string(format!("{ROOT}/{library}/README.md")).unwrap();
+        for target in readme.split("](").skip(1) {
+            assert!(
+                target.starts_with("https://") || target.starts_with('#'),
+                "{library}: {target:.40}"
+            );
+        }
+        for rest in readme.split("`docs/").skip(1) {
+            let page = rest.split('`').next().unwrap();
+            assert!(
+                fs::exists(format!("{ROOT}/docs/{page}")).unwrap(),
+                "{library}: {page}"
+            );
+        }
+    }
+}

@@ -14,6 +14,7 @@ use crate::timers::Timer;
 /// evidence against a peer.
 pub(super) const LATE: Duration = Duration::from_millis(50);
 
+/// # Timers
 impl Node {
     /// Fires every deadline that is due at `now`, earliest first. Calling it late, early or
     /// without need is harmless.

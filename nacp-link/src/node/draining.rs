@@ -22,6 +22,7 @@ pub(super) struct Delivery {
     alarm: Alarm,
 }
 
+/// # Draining
 impl Node {
     /// Settles the token when the responses that are queued now have been acknowledged, or their links have been dropped or
     /// offline for 15 s. That is noticed in [`poll_transmit`](Self::poll_transmit).

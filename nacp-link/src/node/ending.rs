@@ -23,6 +23,7 @@ pub(super) enum Phase {
     Ended,
 }
 
+/// # Disconnecting and terminating
 impl Node {
     /// Refuses new ability calls from now on, as unavailable, so that the running ones can finish before a shutdown. Jobs and
     /// the protocol's own `NApp.` abilities are not affected.

@@ -11,6 +11,7 @@ use crate::link::Link;
 use crate::peer::Stage;
 use crate::{DialId, LinkInfo, LinkState, NodeInfo, PeerId, Totals};
 
+/// # Inspecting
 impl Node {
     /// Returns a snapshot of the node.
     pub fn info(&self) -> NodeInfo {

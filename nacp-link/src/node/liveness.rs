@@ -11,6 +11,7 @@ use crate::peer::Stage;
 use crate::wire_level::WireLevel;
 use crate::{Cause, LinkState, PeerId};
 
+/// # Liveness
 impl Node {
     /// Reports that more bytes of an incomplete message have arrived, which defers timeouts on both sides.
     pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {

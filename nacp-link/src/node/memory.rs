@@ -115,6 +115,7 @@ impl Memory {
     }
 }
 
+/// # Memory
 impl Node {
     /// Returns the effective [`Config::memory_max`], in bytes.
     pub fn memory_max(&self) -> u64 {

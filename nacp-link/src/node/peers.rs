@@ -11,6 +11,7 @@ use crate::peer::{Peer, Stage, Submitter};
 use crate::report::Reason;
 use crate::{Cause, DialError, PeerId, Source};
 
+/// # Connections
 impl Node {
     /// Adds a new connection. It is closed at once if it exceeds a limit.
     pub fn handle_connected(&mut self, now: Instant, origin: Origin) -> PeerId {

@@ -22,6 +22,7 @@ use crate::{Cause, DialError, DialId, PeerId};
 /// How long the answer to an unregister may take to be accepted.
 const FAREWELL: Duration = Duration::from_secs(1);
 
+/// # Receiving
 impl Node {
     /// Handles a complete message from a peer.
     ///

@@ -14,6 +14,7 @@ use crate::{
     Undelivered,
 };
 
+/// # Requests, responses and events
 impl Node {
     /// The link to an app that something is sent to.
     #[inline]

@@ -9,7 +9,9 @@ use nacp_net::{Channel, Listener, Transport};
 use nacp_proto::Payload;
 use nacp_store::JobStorage;
 
-use crate::{AdmissionPolicy, Fabric, Hub, Middleware, Reconnect, RegisterPolicy, Supplier};
+use crate::{
+    AdmissionPolicy, Exposure, Fabric, Hub, Middleware, Reconnect, RegisterPolicy, Supplier,
+};
 
 /// The dependencies and settings of a [`Driver`](crate::Driver).
 #[non_exhaustive]
@@ -46,13 +48,16 @@ pub struct Options {
     pub guard: Option<Box<dyn Any + Send + Sync>>,
     /// Runs around every handler and its own middleware, the outermost first.
     pub middleware: Vec<Middleware>,
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub exposure: Exposure,
     pub(crate) listening: Vec<(String, Option<SocketAddr>)>,
 }
 
 impl Options {
     /// Creates the default options. `listeners` are those that will be passed to [`Driver::accept_from`](crate::Driver::accept_from).
     pub fn new(transport: Arc<dyn Transport>, listeners: &[Box<dyn Listener>]) -> Self {
-        Self {
+        let mut options = Self {
             transport,
             policy: None,
             admission_policy: None,
@@ -69,11 +74,22 @@ impl Options {
             stream_capacity: 1024,
             guard: None,
             middleware: Vec::new(),
-            listening: listeners
-                .iter()
-                .map(|listener| (listener.local_address(), listener.local_addr()))
-                .collect(),
-        }
+            exposure: Exposure::default(),
+            listening: Vec::new(),
+        };
+        options.set_listeners(listeners);
+        options
+    }
+
+    /// Replaces the listeners that were given to [`new`](Self::new).
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub fn set_listeners(&mut self, listeners: &[Box<dyn Listener>]) {
+        let addresses = listeners
+            .iter()
+            .map(|it| (it.local_address(), it.local_addr()));
+        self.listening = addresses.collect();
     }
 }
 

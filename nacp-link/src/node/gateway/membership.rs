@@ -10,6 +10,7 @@ use nacp_proto::{Body, Encoded, Payload, Text};
 /// The name of control messages between gateways.
 const FABRIC: Text = Text::from_static("NApp.fabric");
 
+/// # Clusters of gateways
 impl Node {
     /// Handles a message from another gateway: traffic for a local app, or a membership update. It is never forwarded
     /// to a third gateway.

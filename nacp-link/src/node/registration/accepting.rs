@@ -20,6 +20,7 @@ use crate::{
     Admittance, Authorize, AuthorizeId, Cause, Event, PeerId, Source, Terms, Verdict, compression,
 };
 
+/// # Admitting apps
 impl Node {
     /// Returns how long a listener should accept nothing and then ask again, because a new connection would close one that has yet
     /// to register. Optional. Each delay uses up some [`Patience`](nacp_proto::Patience).

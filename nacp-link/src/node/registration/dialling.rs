@@ -15,6 +15,7 @@ use crate::relay_window::RelayWindow;
 use crate::report::Reason;
 use crate::{DialError, DialId, PeerId, Settlement, Token, compression};
 
+/// # Dialling
 impl Node {
     /// Connects to `target`, or with `None` to any app at the dialled address. If that app is a gateway, this node uses
     /// it from then on.

@@ -11,6 +11,7 @@ use crate::login::{KnownAs, UserTag};
 use crate::node::Node;
 use crate::{Cause, PeerId, RunningId, Terms, UserId, Verdict};
 
+/// # Isolated users
 impl Node {
     /// Gives each admitted link a [`UserId`], asks the permissions about that, and sends each app the `hash` of its user.
     ///

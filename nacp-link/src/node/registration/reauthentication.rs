@@ -9,6 +9,7 @@ use crate::login::UserTag;
 use crate::node::Node;
 use crate::{Cause, DialError, DialId, Event, LinkState, Login, Refused, Settlement, Undelivered};
 
+/// # Changing the user
 impl Node {
     /// Closes the connections that this node has dialled, and ends its attempts with [`DialError::Reauthenticating`]. The driver
     /// must connect again, with its current credentials.

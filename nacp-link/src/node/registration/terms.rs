@@ -15,6 +15,7 @@ use crate::{
     Admittance, AuthorizeId, Cause, LinkState, PeerId, PolicyValue, RunningId, Terms, Verdict,
 };
 
+/// # Principals and expiry
 impl Node {
     /// Declares that the policy sets [`Terms`]. Call it before the first connection.
     ///

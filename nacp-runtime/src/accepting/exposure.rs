@@ -1,0 +1,26 @@
+//! The settings that a way into the app needs, if it is opened after the start.
+
+use nacp_net::Sockets;
+
+/// How an app may be reached, and what protects it there.
+///
+/// Internal to this workspace, and not covered by semantic versioning.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct Exposure {
+    /// The options of its sockets, which also apply on a web server's route.
+    pub sockets: Sockets,
+    /// Whether its transport is not `sockets`.
+    pub has_custom_transport: bool,
+    /// The headers of an HTTP request that its handler receives, in lower case.
+    pub forwarded_headers: Vec<String>,
+    /// Whether it authenticates apps.
+    pub has_policy: bool,
+    /// Whether it may be exposed without that.
+    pub admits_everybody: bool,
+    /// Whether it has isolated users or permissions.
+    pub separates_users: bool,
+    /// Whether it is a hub on whose jobs any admitted app could work.
+    pub is_open_hub: bool,
+}

@@ -1,0 +1,132 @@
+//! The builder's options for who may connect, and for this app's own credential.
+
+use std::sync::Arc;
+
+use nacp_link::Rights;
+use nacp_proto::Payload;
+use nacp_runtime::{Admission, AdmissionPolicy, Applicant};
+use serde::Serialize;
+
+use super::{Builder, StartError};
+use crate::connect::auth_supplier;
+use crate::{
+    AbilityHandler, Fabric, IntoAbility, IntoAppId, IntoJob, JobHandler, JobStorage, Listener,
+    RegisterPolicy, Transport,
+};
+
+/// # Authentication and authorization
+impl Builder {
+    /// Sets the policy that authenticates registering apps. Without one, every app is admitted and
+    /// listeners are restricted to loopback; see [`admit_everybody`](Self::admit_everybody).
+    #[doc(alias = "authentication")]
+    pub fn policy(mut self, policy: impl RegisterPolicy) -> Self {
+        self.options.policy = Some(Arc::new(policy));
+        self.options.admission_policy = None;
+        self
+    }
+
+    /// Sets an async function as the [policy](Self::policy). Its [`Admission`] can have a principal, an expiry, and a value for
+    /// handlers. If it panics or takes over 10 s, the app is asked to retry later.
+    ///
+    /// It is also asked each time a native app comes online through a gateway, where there is no credential.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use nacp::auth::{Admission, Applicant};
+    /// use nacp::{AbilityContext, HandlerError, NApp};
+    ///
+    /// #[derive(Clone)]
+    /// struct User(String);
+    ///
+    /// // `verify` looks up a random session token.
+    /// # async fn verify(_: &Applicant) -> Option<(User, Duration)> { None }
+    /// let server = NApp::builder("server")
+    ///     .policy_with(async |applicant: Applicant| match verify(&applicant).await {
+    ///         Some((user, left)) => Admission::admit().principal(&user.0).expires_in(left).value(user),
+    ///         None => Admission::logged_out(),
+    ///     })
+    ///     .isolate_users()
+    ///     .ability("whoami", async |ctx: AbilityContext, (): ()| {
+    ///         Ok::<_, HandlerError>(ctx.extension::<User>().map(|user| user.0))
+    ///     });
+    /// ```
+    #[doc(alias("session", "principal"))]
+    pub fn policy_with<Fut>(
+        mut self,
+        policy: impl Fn(Applicant) -> Fut + Send + Sync + 'static,
+    ) -> Self
+    where
+        Fut: Future<Output = Admission> + Send + 'static,
+    {
+        self.options.admission_policy = Some(AdmissionPolicy::new(policy));
+        self
+    }
+
+    /// Makes jobs, streams, watches and idempotency keys belong to their [user](crate::auth::UserId), whichever app id it has.
+    ///
+    /// The user is the admission's [principal](Admission::principal). Without one it is the app id, which the policy must then verify.
+    /// Users may call every handler, unless [`rights`](Self::rights) restrict that, and they see and control only their own jobs. Bus
+    /// events, offers, a hub's attempts and `NApp.links` need an explicit right. Rights name the principal `ann` as `user:ann`.
+    ///
+    /// [`start`](Self::start) fails without a policy, on a hub or a gateway, and if the rights let every user control all jobs.
+    #[doc(alias("tenant", "multi_user"))]
+    pub const fn isolate_users(mut self) -> Self {
+        self.isolates_users = true;
+        self
+    }
+
+    /// Sets the permissions of admitted apps, as [`Grants`](crate::Grants) or a function. By
+    /// default everything is allowed. A check that panics denies the action.
+    #[doc(alias("authorization", "permissions"))]
+    pub fn rights(self, rights: impl Rights + 'static) -> Self {
+        let rights: Arc<dyn Rights> = Arc::new(nacp_runtime::deny_on_panic(rights));
+        self.config(|config| config.rights(Some(rights)))
+    }
+
+    /// Allows non-loopback listeners and axum routes without authentication. Any client can then claim any app id.
+    #[doc(alias = "insecure")]
+    pub const fn admit_everybody(mut self) -> Self {
+        self.options.exposure.admits_everybody = true;
+        self
+    }
+
+    /// Sets the credential that this app presents when it connects.
+    pub fn auth(mut self, credential: &(impl Serialize + ?Sized)) -> Self {
+        match Payload::new(credential) {
+            Ok(credential) => {
+                (self.options.auth, self.options.auth_with) = (Some(credential), None)
+            }
+            Err(error) => self = self.fail(StartError::Auth(error)),
+        }
+        self
+    }
+
+    /// Replaces [`auth`](Self::auth) with a function that is called before each connection attempt, including reconnects.
+    ///
+    /// Attempts follow each other quickly during an outage, so the function should cache a token that is costly to get. If it
+    /// fails, panics or times out, the attempt fails with [`ConnectError::Credential`](crate::ConnectError::Credential), which
+    /// is retried like an unreachable peer. It has 10 s, or a longer `connect_timeout`. It is not called for a target without an app id.
+    ///
+    /// ```
+    /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
+    /// let builder = nacp::NApp::builder("agent").auth_with(fetch_token);
+    /// ```
+    #[doc(alias("token", "refresh"))]
+    pub fn auth_with<F, T, E>(mut self, credential: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Serialize,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        self.options.auth_with = Some(auth_supplier(credential));
+        self
+    }
+
+    /// Allows sending credentials and HTTP headers over unencrypted connections to other machines.
+    /// By default, [`connect`](NApp::connect) fails instead.
+    pub const fn expose_auth(mut self) -> Self {
+        self.options.exposes_auth = true;
+        self
+    }
+}

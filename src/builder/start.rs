@@ -1,0 +1,264 @@
+//! Checks the builder's options, and starts the app.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use nacp_jobs::Endpoint;
+use nacp_link::{Admittance, Config, ConfigError, Node, Rights};
+use nacp_proto::{AppId, AppIdError, Entry, PayloadError};
+use nacp_runtime::{Driver, Exposure, ReservedId, cooperate, now, wall_clock};
+use nacp_transport_tcp::Options;
+use serde::Serialize;
+use thiserror::Error;
+
+use super::Builder;
+use super::store::load;
+use crate::{
+    AbilityHandler, DuplicateHandler, Fabric, IntoAbility, IntoAppId, IntoJob, JobHandler,
+    JobStorage, Listener, NApp, RegisterPolicy, ScheduleError, StorageError, Transport,
+    TransportError,
+};
+
+/// An error returned by [`Builder::start`].
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The app id is invalid.
+    #[error(transparent)]
+    App(#[from] AppIdError),
+    /// An option is invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// Two handlers have the same name, or a handler has a reserved name.
+    #[error(transparent)]
+    DuplicateHandler(#[from] DuplicateHandler),
+    /// The credential cannot be encoded.
+    #[error("cannot encode the credential: {0}")]
+    Auth(PayloadError),
+    /// The app would listen on a non-loopback address without authentication.
+    #[error(
+        "refusing to listen on `{address}` without authentication: set a policy, bind to \
+         loopback, or call `admit_everybody`"
+    )]
+    Open {
+        /// The listen address.
+        address: String,
+    },
+    /// An app id could not be reserved for a name prefix such as `render/*`.
+    #[error("cannot reserve an app id for `{kind}`: {why}")]
+    Name {
+        /// The name prefix.
+        kind: AppId,
+        /// The underlying error.
+        why: std::io::Error,
+    },
+    /// A listener could not be bound.
+    #[error("cannot listen on `{address}`: {why}")]
+    Listen {
+        /// The listen address.
+        address: String,
+        /// The underlying error.
+        why: TransportError,
+    },
+    /// The job store could not be read.
+    #[error("cannot load the stored jobs: {0}")]
+    Jobs(StorageError),
+    /// A hub would listen beyond loopback, and any admitted app could work on its jobs.
+    #[error(
+        "refusing to run a hub on `{address}` while any app may work on its jobs: grant `Allowed::offer` to the workers, or bind to loopback"
+    )]
+    #[non_exhaustive]
+    OpenHub {
+        /// The listen address.
+        address: String,
+    },
+    /// A schedule of the hub is invalid.
+    #[error(transparent)]
+    Schedule(#[from] ScheduleError),
+    /// The operating system could not provide the random seed for ids.
+    #[error("no random bytes from the operating system: {0}")]
+    Random(std::io::Error),
+    /// [`Builder::isolate_users`] cannot hold with the other settings.
+    #[error("cannot isolate users: {0}")]
+    Isolation(nacp_jobs::IsolationError),
+}
+
+/// # Starting
+impl Builder {
+    /// Starts the app on the current tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`] for the first failure. Nothing is left running.
+    ///
+    /// # Panics
+    ///
+    /// Panics if called outside a tokio runtime with timers enabled.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future has no side effects.
+    pub fn start(self) -> impl Future<Output = Result<NApp, StartError>> + Send {
+        self.start_boxed()
+    }
+
+    // The body of an async function is compiled by each crate that awaits it, unless it is behind a trait object.
+    fn start_boxed(self) -> BoxFuture<'static, Result<NApp, StartError>> {
+        Box::pin(self.start_node())
+    }
+
+    async fn start_node(self) -> Result<NApp, StartError> {
+        cooperate().await;
+        let mut decl = self.handlers.decl();
+        decl.events.extend_from_slice(&self.hub_jobs);
+        let handlers = self.handlers.checked(&self.hub_jobs)?;
+        let config = self.config?;
+        self.schedule_check?;
+        // A generated id may differ at each start, so a hub's store belongs to the prefix.
+        let owner = config.app_id().clone();
+        let (config, name) = reserve_name(config.decl(decl), self.names.as_deref())?;
+        let mut options = self.options;
+        let config = complete(config, &mut options, self.max_message_bytes);
+
+        let seed = self.seed.map_or_else(random_seed, Ok)?;
+        let mut node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
+        if self.is_at_most_once {
+            node.enable_at_most_once();
+        }
+        let loaded = load(self.storage.as_ref(), self.hub.as_ref(), &owner).await;
+        let loaded = loaded.map_err(StartError::Jobs)?;
+        let listeners = bind(&*options.transport, self.listens).await?;
+        let exposure = &mut options.exposure;
+        exposure.is_open_hub = is_open_hub(&node, &self.hub_jobs);
+        exposure.separates_users = self.isolates_users || node.config().permissions().is_some();
+        check_listeners(exposure, &listeners)?;
+        if exposure.has_policy
+            && !exposure.separates_users
+            && self.hub.is_none()
+            && !node.is_gateway()
+        {
+            tracing::warn!(target: "nacp::builder", app = %owner, "every admitted app can list, read and abort the others' jobs: set `isolate_users` or `rights`");
+        }
+        let mut endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
+        if self.isolates_users {
+            let isolated = endpoint.isolate_users(self.hub.is_some());
+            isolated.map_err(StartError::Isolation)?;
+        }
+
+        #[cfg(feature = "ws")]
+        if !self.trusted_proxies.is_empty() {
+            let trusted = self.trusted_proxies;
+            options.on_accept = Some(Box::new(move |channel| channel.behind_proxies(&trusted)));
+        }
+        options.set_listeners(&listeners);
+        options.storage = self.storage.map(|storage| storage.inner);
+        options.hub = self.hub.map(|hub| hub.inner);
+        options.guard = Some(Box::new(name));
+        let driver = Driver::start(endpoint, handlers, options);
+        let napp = NApp::new(Arc::clone(&driver));
+        if let Some(on_start) = self.on_start {
+            on_start(&napp);
+        }
+        for resume in loaded {
+            resume(&driver);
+        }
+        for listener in listeners {
+            driver.accept_from(listener);
+        }
+        Ok(napp)
+    }
+}
+
+/// Replaces a name prefix with an id, which is this app's for as long as the reservation exists.
+fn reserve_name(
+    config: Config,
+    folder: Option<&Path>,
+) -> Result<(Config, Option<ReservedId>), StartError> {
+    let kind = config.app_id().clone();
+    if !kind.is_kind() {
+        return Ok((config, None));
+    }
+    let name = ReservedId::new(&kind, folder).map_err(|why| StartError::Name { kind, why })?;
+    Ok((config.rename(name.app.clone()), Some(name)))
+}
+
+/// Gives the link's options and the driver's what each implies for the other.
+fn complete(
+    config: Config,
+    options: &mut nacp_runtime::Options,
+    max_message_bytes: Option<u64>,
+) -> Config {
+    let mut config = config.longest_backoff(options.reconnect.raised_longest().unwrap_or_default());
+    let exposure = &mut options.exposure;
+    exposure.has_policy = options.policy.is_some() || options.admission_policy.is_some();
+    if exposure.has_policy {
+        config = config.admittance(Admittance::Ask);
+    }
+    let sockets = std::mem::take(&mut exposure.sockets).unix_world_accessible(exposure.has_policy);
+    exposure.sockets = sockets.options(|it| following(it, &config, max_message_bytes));
+    if !exposure.has_custom_transport {
+        options.transport = Arc::new(exposure.sockets.clone());
+    }
+    config
+}
+
+/// Returns whether any admitted app could work on one of a hub's jobs.
+fn is_open_hub(node: &Node, jobs: &[Entry]) -> bool {
+    let permissions = node.config().permissions();
+    let is_open = |job: &Entry| {
+        permissions.is_none_or(|it| it.allow_offer(node.app_id(), &job.name).is_none())
+    };
+    jobs.iter().any(is_open)
+}
+
+fn check_listeners(exposure: &Exposure, listeners: &[Box<dyn Listener>]) -> Result<(), StartError> {
+    match beyond_loopback(listeners) {
+        Some(address) if !exposure.has_policy && !exposure.admits_everybody => {
+            Err(StartError::Open { address })
+        }
+        Some(address) if exposure.is_open_hub => Err(StartError::OpenHub { address }),
+        _ => Ok(()),
+    }
+}
+
+async fn bind(
+    transport: &dyn Transport,
+    addresses: Vec<String>,
+) -> Result<Vec<Box<dyn Listener>>, StartError> {
+    let mut listeners = Vec::with_capacity(addresses.len());
+    for address in addresses {
+        match transport.listen(&address).await {
+            Ok(listener) => listeners.push(listener),
+            Err(why) => return Err(StartError::Listen { address, why }),
+        }
+    }
+    Ok(listeners)
+}
+
+/// Returns the address of a listener that other machines can reach.
+fn beyond_loopback(listeners: &[Box<dyn Listener>]) -> Option<String> {
+    let exposed = listeners.iter().find(|listener| {
+        listener
+            .local_addr()
+            .is_some_and(|addr| !addr.ip().to_canonical().is_loopback())
+    });
+    Some(exposed?.local_address())
+}
+
+/// Returns the socket options with what the link's options imply.
+fn following(mut options: Options, config: &Config, max_message_bytes: Option<u64>) -> Options {
+    if let Some(bytes) = max_message_bytes {
+        let limits = options.get_limits().max_message_bytes(bytes);
+        options = options.limits(limits);
+    }
+    // Without heartbeats, keepalive has its default, as with frequent ones.
+    let options = options.heartbeat_interval(config.get_heartbeat_interval().unwrap_or_default());
+    options.handshake_timeout(config.waits().handshake_timeout)
+}
+
+fn random_seed() -> Result<[u8; 32], StartError> {
+    let mut seed = [0; 32];
+    getrandom::fill(&mut seed).map_err(|why| StartError::Random(why.into()))?;
+    Ok(seed)
+}
