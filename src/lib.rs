@@ -203,11 +203,11 @@ struct HandlerGuide;
 struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../tests/contracts/misuse.md")]
+#[doc = include_str!("../tests/compile_errors/misuse.md")]
 struct BrokenContracts;
 
 #[cfg(doctest)]
-#[doc = include_str!("../tests/contracts/handlers.md")]
+#[doc = include_str!("../tests/compile_errors/handlers.md")]
 struct BrokenContractsOfHandlers;
 
 #[cfg(doctest)]

@@ -1,8 +1,8 @@
 //! Deploys with servers, clients or a gateway of a release. The ledger fails each test in which a request runs twice.
 
-#[path = "../../staying/deploys/fleet.rs"]
+#[path = "../../reconnects/deploys/fleet.rs"]
 mod fleet;
-#[path = "../../staying/deploys/ledger.rs"]
+#[path = "../../reconnects/deploys/ledger.rs"]
 mod ledger;
 
 use std::collections::BTreeMap;

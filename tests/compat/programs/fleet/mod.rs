@@ -1,4 +1,4 @@
-//! The processes that `tests/staying/deploys/fleet.rs` starts. Each ends with its input, and logs events as lines of its output.
+//! The processes that `tests/reconnects/deploys/fleet.rs` starts. Each ends with its input, and logs events as lines of its output.
 
 use std::io::{self, Write as _};
 use std::process;

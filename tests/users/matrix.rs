@@ -1,15 +1,16 @@
 //! Every built-in, signal, subscription and HTTP request of a second user, against each kind of request of the first.
 
+#[cfg(feature = "http")]
+mod over_http;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use axum::body::{Body, to_bytes};
 use nacp::MessageId;
 use nacp::service::{Client, Watch};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
-use tower::ServiceExt as _;
 
 use super::*;
 
@@ -155,47 +156,6 @@ async fn interfere(bob: &NApp, victim: &Victim) {
     }
 }
 
-/// Returns the status and the body of a user's HTTP request, such as `GET /export?key=a`. With a key, it does not wait.
-async fn visit(server: NApp, user: &str, line: &str, key: Option<&str>) -> (u16, String) {
-    let (method, path) = line.split_once(' ').unwrap();
-    let mut request = http::Request::builder().method(method).uri(path);
-    if let Some(key) = key {
-        request = request.header("idempotency-key", key);
-    }
-    let request = request
-        .header("authorization", user)
-        .header("content-type", "application/json")
-        .header("prefer", "respond-async");
-    let router = nacp::axum::http(&server).unwrap();
-    let response = router.oneshot(request.body(Body::empty()).unwrap());
-    let (head, body) = response.await.unwrap().into_parts();
-    let body = to_bytes(body, usize::MAX).await.unwrap();
-    (
-        head.status.as_u16(),
-        String::from_utf8(body.into()).unwrap(),
-    )
-}
-
-async fn interfere_over_http(server: &NApp, victim: &Victim) {
-    let Victim { name, key, .. } = victim;
-    let by_key = match name.as_str() {
-        "wait" => 405,
-        "echo" | "level" => 400,
-        _ => 404,
-    };
-    let built_ins = rows(victim).into_iter();
-    let mut requests = Vec::from_iter(built_ins.map(|it| (format!("POST /NApp.{}", it.0), 404)));
-    requests.extend(["GET", "DELETE"].map(|it| (format!("{it} /{name}?key={key}"), by_key)));
-    for (line, expected) in requests {
-        let (status, body) = visit(server.clone(), "cat", &line, None).await;
-        assert_eq!(status, expected, "{line}: {body}");
-        assert!(
-            !body.contains("ann/") && !body.contains("user:ann"),
-            "{body}"
-        );
-    }
-}
-
 /// Cancels every stream id that the first user can have (specification, 17.2).
 async fn cancel_streams(app: &NApp, first: u64) {
     let segment = MessageId::sequenced((1 << MessageId::SEQUENCE_BITS) - 1, 1);
@@ -256,9 +216,9 @@ async fn check_matrix(peer: &str) {
     let first_stream = first_stream_id(&site, &ann).await;
     let run = |name| ann.run("server", name, &());
     let call = tokio::spawn(ann.request::<bool>("server", "wait", &()).into_future());
-    let posted_call = tokio::spawn(visit(server.clone(), "ann", "POST /wait", None));
-    let posted = visit(server.clone(), "ann", "POST /export", Some("posted")).await;
-    assert_eq!(posted.0, 202);
+    #[cfg(feature = "http")]
+    let posted = over_http::Posted::start(&server).await;
+    let posts = usize::from(cfg!(feature = "http"));
     let jobs = [
         run("export").await,
         run("single").key("running").await,
@@ -280,12 +240,11 @@ async fn check_matrix(peer: &str) {
         )
     };
     let before = unfinished().await;
-    assert_eq!(before.len(), 6);
-    let others = [
-        (calls.recv().await.unwrap(), "wait".into(), None),
-        (calls.recv().await.unwrap(), "wait".into(), None),
-        (finished.id(), "whoami".into(), Some("finished".into())),
-    ];
+    assert_eq!(before.len(), 5 + posts);
+    let mut others = vec![(finished.id(), "whoami".into(), Some("finished".into()))];
+    for _ in 0..=posts {
+        others.push((calls.recv().await.unwrap(), "wait".into(), None));
+    }
     for (id, name, key) in before
         .iter()
         .cloned()
@@ -294,7 +253,8 @@ async fn check_matrix(peer: &str) {
     {
         let key = key.unwrap_or_else(|| "none".into());
         let victim = Victim { id, name, key };
-        interfere_over_http(&server, &victim).await;
+        #[cfg(feature = "http")]
+        over_http::interfere(&server, &victim).await;
         interfere(&bob, &victim).await;
     }
     cancel_streams(&bob, first_stream).await;
@@ -303,11 +263,11 @@ async fn check_matrix(peer: &str) {
     assert_eq!(unfinished().await, before);
     site.level.send_replace(1);
     assert_eq!((call.await.unwrap(), watch.recv().await), (Ok(true), Ok(1)));
-    assert_eq!(posted_call.await.unwrap(), (200, "true".into()));
+    #[cfg(feature = "http")]
+    posted.finish(&ann).await;
     input.send(7).await.unwrap();
     assert_eq!(output.recv().await.unwrap(), Some(7));
-    let posted = ann.join("server", "export", "posted").await;
-    for job in jobs.into_iter().chain([posted]) {
+    for job in jobs {
         assert_eq!(finish(job.unwrap()).await.unwrap(), "user:ann done");
     }
     let mut again = ann.join("server", "whoami", "finished").await.unwrap();

@@ -56,7 +56,7 @@ impl Sweep {
         }
     }
 
-    /// Fails if any seed has violated a rule. `tests/mutations/run` reads the message.
+    /// Fails if any seed has violated a rule. `testing/mutations/run` reads the message.
     pub fn assert_passed(&self) {
         let lines = Vec::from_iter(self.failures.iter().map(|(rule, seeds)| {
             let (times, some) = (seeds.len(), &seeds[..seeds.len().min(8)]);

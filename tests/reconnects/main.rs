@@ -12,4 +12,3 @@ mod metered;
 mod refusals;
 mod silence;
 mod tokens;
-mod users;
