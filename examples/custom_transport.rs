@@ -14,8 +14,9 @@ mod unix {
     use std::io::Write as _;
 
     use async_trait::async_trait;
+    use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
     use nacp::transport::Options;
-    use nacp::{Channel, HandlerError, Listener, NApp, Stages, Target, Transport, TransportError};
+    use nacp::{HandlerError, NApp};
     use tokio::net::{UnixListener, UnixStream};
 
     #[derive(Debug, Default)]

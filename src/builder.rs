@@ -19,15 +19,14 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use nacp_link::{Config, Rights};
+use nacp_link::Config;
 use nacp_proto::{AppId, AppIdError, Entry};
 use nacp_runtime::Hub;
-use serde::Serialize;
 
-use crate::{
-    AbilityHandler, Fabric, Handlers, IntoAbility, IntoAppId, IntoJob, JobHandler, JobStorage,
-    Listener, NApp, RegisterPolicy, ScheduleError, Sockets, Transport,
-};
+use crate::connection::Sockets;
+use crate::hub::ScheduleError;
+use crate::store::JobStorage;
+use crate::{Handlers, IntoAppId, NApp};
 pub use start::StartError;
 use store::Store;
 
@@ -36,7 +35,8 @@ use store::Store;
 /// ```
 /// use std::time::Duration;
 ///
-/// use nacp::{AppId, HandlerError, JobContext, NApp, Secrets};
+/// use nacp::auth::Secrets;
+/// use nacp::{AppId, HandlerError, JobContext, NApp};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -71,7 +71,7 @@ use store::Store;
 /// | `axum` | `nacp::axum::route`, which serves the app on an axum server's port |
 /// | `schema` | JSON Schemas for handler arguments and results |
 /// | `typescript` | `nacp::typescript::module`, which generates a service's TypeScript client |
-/// | `cron` | cron expressions and time zones for a hub's [schedules](crate::Recurrence) |
+/// | `cron` | cron expressions and time zones for a hub's [schedules](crate::hub::Recurrence) |
 /// | `metrics` | reporting through the `metrics` crate |
 #[must_use = "a builder does nothing until `start` is called"]
 pub struct Builder {

@@ -15,7 +15,9 @@ use serde::de::DeserializeOwned;
 
 pub use self::signature::With;
 use self::signature::{Function, Parameters};
-use crate::{AbilityContext, AbilityHandler, HandlerError, JobContext, JobHandler, TypedContext};
+use crate::jobs::TypedContext;
+use crate::serving::{AbilityHandler, JobHandler};
+use crate::{AbilityContext, HandlerError, JobContext};
 
 /// An async closure that can handle an ability: `async |args: A| -> Result<R, E>` or
 /// `async |ctx: AbilityContext, args: A| -> Result<R, E>`.
@@ -118,7 +120,7 @@ where
     }
 }
 
-/// An async closure that can handle a [`JobType<A, R, P>`](crate::JobType):
+/// An async closure that can handle a [`JobType<A, R, P>`](crate::jobs::JobType):
 /// `async |ctx: TypedContext<P>, args: A| -> Result<R, E>`. See [`IntoAbility`] for the types and for sharing state.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot handle this job",

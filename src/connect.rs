@@ -6,7 +6,8 @@ use nacp_proto::{AppId, Payload};
 use nacp_runtime::{Dial, Driver, Supplier, cooperate_on_error};
 use serde::Serialize;
 
-use crate::{ConnectError, ConnectStage, Reconnect, Stages, Target, TargetError};
+use crate::ConnectError;
+use crate::connection::{ConnectStage, Reconnect, Stages, Target, TargetError};
 
 /// A connection attempt, returned by [`NApp::connect`](crate::NApp::connect). Resolves to the
 /// peer's id once it is online, immediately if it is already connected.
@@ -60,13 +61,13 @@ impl Connect {
     ///
     /// ```
     /// # async fn example(app: nacp::NApp, token: &str) -> Result<(), Box<dyn std::error::Error>> {
-    /// let headers = nacp::RequestHeaders::new().with("Authorization", format!("Bearer {token}"))?;
+    /// let headers = nacp::connection::RequestHeaders::new().with("Authorization", format!("Bearer {token}"))?;
     /// app.connect("host@wss://example.org/nacp").http_headers(headers).await?;
     /// # Ok(())
     /// # }
     /// ```
     #[cfg(feature = "ws")]
-    pub fn http_headers(mut self, headers: crate::RequestHeaders) -> Self {
+    pub fn http_headers(mut self, headers: crate::connection::RequestHeaders) -> Self {
         self.target = self.target.map(|target| target.http_headers(headers));
         self.dial.http_headers_with = None;
         self
@@ -81,7 +82,7 @@ impl Connect {
         headers: impl Fn() -> F + Send + Sync + 'static,
     ) -> Self
     where
-        F: Future<Output = Result<crate::RequestHeaders, E>> + Send + 'static,
+        F: Future<Output = Result<crate::connection::RequestHeaders, E>> + Send + 'static,
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         self.dial.http_headers_with = Some(Supplier::new(move |target: Target| {

@@ -6,7 +6,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::{CheckpointError, Interrupted, NApp, SendError};
+use crate::jobs::{CheckpointError, Interrupted};
+use crate::{NApp, SendError};
 
 /// The context of an ability call. Clones refer to the same call.
 ///
@@ -21,7 +22,7 @@ use crate::{CheckpointError, Interrupted, NApp, SendError};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let network = nacp::MemoryTransport::new();
+/// # let network = nacp::connection::MemoryTransport::new();
 /// let mirror = NApp::builder("mirror").ability("whoami", whoami);
 /// # let _mirror = mirror.transport(network.clone()).listen("here").start().await?;
 /// # let mood = async |(): ()| Ok::<_, HandlerError>("happy");
@@ -58,7 +59,7 @@ pub struct AbilityContext {
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let network = nacp::MemoryTransport::new();
+/// # let network = nacp::connection::MemoryTransport::new();
 /// let archive = NApp::builder("archive").job("scan", scan);
 /// # let _archive = archive.transport(network.clone()).listen("here").start().await?;
 /// # let reader = NApp::builder("reader").transport(network).start().await?;
@@ -172,7 +173,7 @@ macro_rules! common {
 
             /// Waits until the request is abandoned: its deadline has passed, the caller has dropped an
             /// ability call, or the handler is interrupted. The handler is not stopped, and its request counts
-            /// against [`max_requests`](crate::Config::max_requests) until it returns.
+            /// against [`max_requests`](crate::connection::Config::max_requests) until it returns.
             ///
             /// Foreign callers and releases up to 0.2.1 do not report a dropped call.
             ///
@@ -239,7 +240,7 @@ impl JobContext {
 
     /// Sends a progress update without waiting. While the caller is offline, updates are queued and then replayed. If the
     /// backlog is full they are dropped, and the next one says how many were; the newest is retained and sent later, except
-    /// under [`OverflowPolicy::Strict`](crate::OverflowPolicy::Strict). Updates in transit can be lost with their connection.
+    /// under [`OverflowPolicy::Strict`](crate::connection::OverflowPolicy::Strict). Updates in transit can be lost with their connection.
     ///
     /// # Errors
     ///
@@ -281,7 +282,7 @@ impl JobContext {
     /// Each part takes a round trip, so prefer a [stream](crate::stream) unless the job has a key.
     ///
     /// A keyed job sends one part at a time to all its callers, and waits for a caller if it has none. It does not wait for
-    /// one that is offline while another reads: that caller may see a gap, which [`JobItem`](crate::JobItem) reports. A
+    /// one that is offline while another reads: that caller may see a gap, which [`JobItem`](crate::jobs::JobItem) reports. A
     /// caller that cannot receive the part gets an error, and the job continues for the others.
     ///
     /// # Errors
@@ -325,7 +326,7 @@ impl JobContext {
     /// # Errors
     ///
     /// [`PayloadReadError`] if it is not of this type, for example after an upgrade. If the handler of a restored job
-    /// returns the error, the job is [quarantined](crate::JobInfo::quarantined) until a release can read it.
+    /// returns the error, the job is [quarantined](crate::jobs::JobInfo::quarantined) until a release can read it.
     pub fn last_checkpoint<T: DeserializeOwned>(&self) -> Result<Option<T>, PayloadReadError> {
         let checkpoint = self
             .invocation
@@ -339,7 +340,8 @@ impl JobContext {
     /// interrupted and no signals remain. Clones of the context share one queue.
     ///
     /// ```
-    /// use nacp::{HandlerError, JobContext, Signal};
+    /// use nacp::jobs::Signal;
+    /// use nacp::{HandlerError, JobContext};
     ///
     /// async fn observe(ctx: JobContext, (): ()) -> Result<(), HandlerError> {
     ///     while let Some(signal) = ctx.next_signal().await {
@@ -360,7 +362,7 @@ impl JobContext {
     }
 
     /// Waits for a resume if a pause was requested. While it waits, callers see the job as
-    /// [paused](crate::JobState::Paused).
+    /// [paused](crate::jobs::JobState::Paused).
     ///
     /// About once a millisecond it also yields, so that I/O, timers and other tasks run even if jobs
     /// that compute occupy every thread. Other calls only read the clock.

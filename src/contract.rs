@@ -6,10 +6,10 @@ use std::marker::PhantomData;
 use nacp_proto::Text;
 use serde::Serialize;
 
-use crate::{
-    AnyRequest, EmitError, IntoAppId, JobRecord, JobRequest, NApp, NotifyError, Request,
-    RequestError, SubscribeError, TypedJob, TypedSubscription,
-};
+use crate::events::{EmitError, NotifyError, SubscribeError, TypedSubscription};
+use crate::hub::JobRecord;
+use crate::jobs::TypedJob;
+use crate::{AnyRequest, IntoAppId, JobRequest, NApp, Request, RequestError};
 
 /// The contract of an ability: its name, its argument `A` and its result `R`.
 ///
@@ -19,13 +19,14 @@ use crate::{
 /// the name as a string, or another language. A peer that disagrees about a type is still found only at run time.
 ///
 /// ```
-/// use nacp::{Ability, HandlerError, NApp};
+/// use nacp::serving::Ability;
+/// use nacp::{HandlerError, NApp};
 ///
 /// const ADD: Ability<(i64, i64), i64> = Ability::new("add");
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let network = nacp::MemoryTransport::new();
+/// # let network = nacp::connection::MemoryTransport::new();
 /// let add = async |(a, b): (i64, i64)| Ok::<_, HandlerError>(a + b);
 /// let server = NApp::builder("calculator").serve(ADD, add);
 /// # let _server = server.transport(network.clone()).listen("here").start().await?;
@@ -47,7 +48,8 @@ pub struct Ability<A, R> {
 /// It is shared and sent as an [`Ability`] is. If progress and parts differ, make `P` an enum.
 ///
 /// ```
-/// use nacp::{HandlerError, JobType, NApp, TypedContext};
+/// use nacp::jobs::{JobType, TypedContext};
+/// use nacp::{HandlerError, NApp};
 ///
 /// const COUNT: JobType<u32, String, u32> = JobType::new("count");
 ///
@@ -58,7 +60,7 @@ pub struct Ability<A, R> {
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let network = nacp::MemoryTransport::new();
+/// # let network = nacp::connection::MemoryTransport::new();
 /// let worker = NApp::builder("worker").serve_job(COUNT, count);
 /// # let _worker = worker.transport(network.clone()).listen("here").start().await?;
 /// # let app = NApp::builder("client").transport(network).start().await?;
@@ -82,7 +84,7 @@ pub struct JobType<A, R, P = ()> {
 ///
 /// ```
 /// # async fn example(clock: nacp::NApp, app: nacp::NApp) -> Result<(), Box<dyn std::error::Error>> {
-/// const TICK: nacp::EventType<u32> = nacp::EventType::new("clock:tick");
+/// const TICK: nacp::events::EventType<u32> = nacp::events::EventType::new("clock:tick");
 ///
 /// let mut ticks = TICK.subscribe(&app, "clock").await?;
 /// TICK.emit(&clock, &12)?;

@@ -69,7 +69,7 @@ impl<R, J> AnyRequest<R, J> {
     /// unless it is [cancellable](crate::Handlers::cancel_abandoned).
     ///
     /// Until a worker is chosen, the job exists only in this process, [`Job::id`] is the nil UUID, and the status is
-    /// [`Waits`](crate::JobState::Waits) with the position at which it entered the queue. If the app terminates before then,
+    /// [`Waits`](crate::jobs::JobState::Waits) with the position at which it entered the queue. If the app terminates before then,
     /// the job is lost, which is logged if its handle has been dropped.
     ///
     /// ```

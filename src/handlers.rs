@@ -8,10 +8,8 @@ use thiserror::Error;
 
 use crate::closures::Raw;
 use crate::handler::{BoxedAbility, BoxedJob};
-use crate::{
-    AbilityContext, AbilityHandler, HandlerError, IntoAbility, IntoJob, JobContext, JobHandler,
-    NApp,
-};
+use crate::serving::{AbilityHandler, IntoAbility, IntoJob, JobHandler};
+use crate::{AbilityContext, HandlerError, JobContext, NApp};
 
 /// A set of ability and job handlers, for modules that define their own or for [adding to a running
 /// app](crate::NApp::add_handlers). [`Builder`](crate::Builder) has the same methods.
@@ -60,12 +58,12 @@ macro_rules! handlers_of {
                 self.with(|handlers| handlers.insert_ability(entry, handler))
             }
 
-            /// Registers the handler of an [`Ability`](crate::Ability), as [`ability`](Self::ability) does. Its argument and
+            /// Registers the handler of an [`Ability`](crate::serving::Ability), as [`ability`](Self::ability) does. Its argument and
             /// result must have the contract's types.
             #[doc(hidden)]
             pub fn serve<Shape, A, R>(
                 self,
-                ability: crate::Ability<A, R>,
+                ability: crate::serving::Ability<A, R>,
                 closure: impl IntoAbility<Shape, Argument = A, Output = R>,
             ) -> Self {
                 self.ability(ability.name(), closure)
@@ -94,12 +92,12 @@ macro_rules! handlers_of {
                 self.with(|handlers| handlers.insert_closure(entry, closure))
             }
 
-            /// Registers the handler of a [`JobType`](crate::JobType); see [`IntoTypedJob`](crate::IntoTypedJob).
+            /// Registers the handler of a [`JobType`](crate::jobs::JobType); see [`IntoTypedJob`](crate::serving::IntoTypedJob).
             #[doc(hidden)]
             pub fn serve_job<A, R, P>(
                 self,
-                job: crate::JobType<A, R, P>,
-                closure: impl crate::IntoTypedJob<A, R, P>,
+                job: crate::jobs::JobType<A, R, P>,
+                closure: impl crate::serving::IntoTypedJob<A, R, P>,
             ) -> Self {
                 let mut entry = entry(job.name());
                 closure.declare(&mut entry);
@@ -349,7 +347,7 @@ impl NApp {
     /// [declarations](Self::introduce). Stored jobs that were waiting for one of them resume.
     ///
     /// ```
-    /// # async fn example(app: nacp::NApp) -> Result<(), nacp::DuplicateHandler> {
+    /// # async fn example(app: nacp::NApp) -> Result<(), nacp::serving::DuplicateHandler> {
     /// use nacp::{HandlerError, Handlers};
     ///
     /// let double = async |n: i64| Ok::<_, HandlerError>(2 * n);

@@ -16,7 +16,8 @@ use nacp_runtime::{Call, Item, Outgoing, OutgoingJob, cooperate, cooperate_on_er
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{JobState, RequestError, SendError};
+use crate::jobs::JobState;
+use crate::{RequestError, SendError};
 pub(crate) use options::job_options;
 
 /// A progress update or partial result from a job.
@@ -102,7 +103,8 @@ impl<J> fmt::Debug for JobRequest<J> {
 /// A handle to a remote job: a stream of progress updates and partial results, then a result.
 ///
 /// ```
-/// use nacp::{HandlerError, JobContext, MemoryTransport, NApp};
+/// use nacp::connection::MemoryTransport;
+/// use nacp::{HandlerError, JobContext, NApp};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use nacp_jobs::MemberCursor;
 use nacp_runtime::Driver;
 
-use crate::{Member, MemberChange, NApp};
+use crate::NApp;
+use crate::monitor::{Member, MemberChange};
 
 /// Membership changes, returned by [`NApp::watch_members`]. Unread changes are coalesced into the
 /// latest state of each app.

@@ -21,7 +21,7 @@ impl NApp {
     /// | `nacp_connections` | | open connections, including unregistered ones |
     /// | `nacp_links` | `state` | links to other apps |
     /// | `nacp_store_failing` | | 1 while the job store cannot be written |
-    /// | `nacp_hub_jobs` | `name`, `stage` | a hub's jobs in each [stage](crate::JobStage) |
+    /// | `nacp_hub_jobs` | `name`, `stage` | a hub's jobs in each [stage](crate::hub::JobStage) |
     /// | `nacp_hub_oldest_queued_seconds` | `name` | age of the oldest queued job |
     /// | `nacp_hub_queue_paused` | `name` | 1 while the queue is paused |
     /// | `nacp_hub_skipped_ticks_total` | `name`, `schedule` | ticks of a schedule that made no job |

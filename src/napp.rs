@@ -10,10 +10,11 @@ use nacp_proto::{AppId, Decl, MessageId, Payload, PayloadError, Signal, Text};
 use nacp_runtime::{DetachedCall, Driver, Outgoing, Route, cooperate_on_error, now};
 use serde::Serialize;
 
+use crate::connection::{Channel, Target, TargetError};
+use crate::events::{EmitError, ListenError, NotifyError, SubscribeError, Subscription, Value};
+use crate::monitor::{Events, LinkWatch};
 use crate::{
-    Channel, Connect, ConnectError, EmitError, Events, IntoAppId, JobRequest, LinkWatch,
-    ListenError, NotifyError, RawRequest, Request, RequestError, SendError, SubscribeError,
-    Subscription, Target, TargetError, Value,
+    Connect, ConnectError, IntoAppId, JobRequest, RawRequest, Request, RequestError, SendError,
 };
 
 /// A handle to a running app, which can act as both client and server.
@@ -104,7 +105,7 @@ impl NApp {
     /// # #[cfg(feature = "ws")]
     /// # async fn example(app: nacp::NApp, stream: tokio::net::TcpStream, peer: std::net::SocketAddr,
     /// #     request: nacp::websocket::http::Request<()>) {
-    /// use nacp::Channel;
+    /// use nacp::connection::Channel;
     /// use nacp::transport::Options;
     /// use nacp::websocket::WebSocket;
     ///

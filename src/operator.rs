@@ -4,7 +4,10 @@ use nacp_jobs::wire::{Control, HEALTH, JOBS, STEER};
 use nacp_proto::{MessageId, Payload, Signal};
 use nacp_runtime::{cooperate, cooperate_on_error};
 
-use crate::{Health, IntoAppId, JobInfo, JobStage, NApp, Rejection, RequestError};
+use crate::hub::JobStage;
+use crate::jobs::JobInfo;
+use crate::monitor::Health;
+use crate::{IntoAppId, NApp, Rejection, RequestError};
 
 /// # Inspecting and controlling jobs
 impl NApp {

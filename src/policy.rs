@@ -8,7 +8,8 @@ use bytes::Bytes;
 use nacp_proto::{AppId, Payload};
 use subtle::{Choice, ConstantTimeEq};
 
-use crate::{Applicant, Decision, NApp, RegisterPolicy};
+use crate::NApp;
+use crate::auth::{Applicant, Decision, RegisterPolicy};
 
 /// # Changing the user
 impl NApp {
@@ -68,10 +69,13 @@ impl NApp {
     /// Fails if the keys are unusable, the certificate would be removed, or the app has a custom
     /// [`transport`](crate::Builder::transport). The previous configuration then stays in use.
     #[cfg(feature = "tls")]
-    pub fn reload_tls(&self, tls: crate::Tls) -> Result<(), crate::TlsError> {
+    pub fn reload_tls(
+        &self,
+        tls: crate::connection::Tls,
+    ) -> Result<(), crate::connection::TlsError> {
         let exposure = self.driver().exposure();
         if exposure.has_custom_transport {
-            return Err(crate::TlsError::Config(
+            return Err(crate::connection::TlsError::Config(
                 "the app has a custom transport".into(),
             ));
         }
@@ -88,7 +92,7 @@ impl NApp {
 /// [`NApp::revise_policy`] applies it to open connections.
 ///
 /// ```
-/// # async fn rotate(server: nacp::NApp, secrets: nacp::Secrets, agents: nacp::AppId) {
+/// # async fn rotate(server: nacp::NApp, secrets: nacp::auth::Secrets, agents: nacp::AppId) {
 /// secrets.set(agents.clone(), ["old", "new"]);
 /// // … once the agents have the new secret:
 /// secrets.set(agents, ["new"]);

@@ -4,7 +4,8 @@ use nacp_proto::{Entry, Text};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 
-use crate::{AbilityHandler, IntoAbility, IntoJob, IntoTypedJob, JobContext, JobHandler, With};
+use crate::JobContext;
+use crate::serving::{AbilityHandler, IntoAbility, IntoJob, IntoTypedJob, JobHandler, With};
 
 /// A handler that declares JSON Schemas, returned by [`with_schema`].
 #[derive(Debug, Clone)]
@@ -17,7 +18,8 @@ pub struct WithSchema<H>(H);
 /// [readable form](nacp_proto::Form), which a handler always accepts and returns on request.
 ///
 /// ```
-/// use nacp::{HandlerError, NApp, schemars, with_schema};
+/// use nacp::serving::with_schema;
+/// use nacp::{HandlerError, NApp, schemars};
 ///
 /// #[derive(serde::Deserialize, schemars::JsonSchema)]
 /// struct Sum { a: i64, b: i64 }

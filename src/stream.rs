@@ -20,7 +20,7 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let network = nacp::MemoryTransport::new();
+//! # let network = nacp::connection::MemoryTransport::new();
 //! let server = NApp::builder("server").job("squares", squares);
 //! # let _server = server.transport(network.clone()).listen("here").start().await?;
 //! # let app = NApp::builder("client").transport(network).start().await?;

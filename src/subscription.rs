@@ -49,7 +49,8 @@ impl Notification {
 /// A stream of another app's events that match a pattern.
 ///
 /// ```
-/// use nacp::{MemoryTransport, NApp};
+/// use nacp::connection::MemoryTransport;
+/// use nacp::NApp;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

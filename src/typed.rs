@@ -12,7 +12,9 @@ use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Job, JobContext, JobItem, Notification, RequestError, SendError, Subscription};
+use crate::events::{Notification, Subscription};
+use crate::jobs::JobItem;
+use crate::{Job, JobContext, RequestError, SendError};
 
 macro_rules! typed {
     ($(#[$doc:meta])* $typed:ident<$($type:ident),+>($untyped:ty)) => {

@@ -8,8 +8,9 @@ mod web;
 use std::time::Duration;
 
 use nacp::auth::{Admission, Applicant};
+use nacp::connection::RequestHeaders;
 use nacp::middleware::Incoming;
-use nacp::{AbilityContext, ConnectError, HandlerError, JobContext, NApp, RequestHeaders};
+use nacp::{AbilityContext, ConnectError, HandlerError, JobContext, NApp};
 use tokio::net::TcpListener;
 
 const HOUR: Duration = Duration::from_secs(3600);

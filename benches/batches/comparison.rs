@@ -4,7 +4,8 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Instant;
 
-use nacp::{HandlerError, JobContext, JobOptions, NApp};
+use nacp::hub::JobOptions;
+use nacp::{HandlerError, JobContext, NApp};
 use tokio::sync::Semaphore;
 
 use crate::Outcome;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use nacp::{HandlerError, JobContext, JobOptions, NApp};
+use nacp::hub::JobOptions;
+use nacp::{HandlerError, JobContext, NApp};
 
 use crate::Outcome;
 use crate::comparison::{Queue, compare};

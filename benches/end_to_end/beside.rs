@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use criterion::Criterion;
 use hdrhistogram::Histogram;
-use nacp::{AppId, HandlerError, NApp, Reconnect};
+use nacp::connection::Reconnect;
+use nacp::{AppId, HandlerError, NApp};
 use tokio::time::Instant;
 
 use super::{measure, pair, payload, runtime};

@@ -21,7 +21,9 @@ use std::time::Duration;
 
 use beside::Latencies;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use nacp::{AppId, HandlerError, Job, JobContext, JobStore, NApp, Payload, Reconnect};
+use nacp::connection::Reconnect;
+use nacp::store::JobStore;
+use nacp::{AppId, HandlerError, Job, JobContext, NApp, Payload};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -277,7 +279,7 @@ fn signals(c: &mut Criterion) {
             let (app, to, id) = (pair.app.clone(), pair.far_id.clone(), id.clone());
             let call = move || {
                 let (app, to, id) = (app.clone(), to.clone(), id.clone());
-                async move { app.signal(to, id, nacp::Signal::Resume).await }
+                async move { app.signal(to, id, nacp::jobs::Signal::Resume).await }
             };
             measure(&pair.near, side_by_side(count, call))
         });

@@ -1,7 +1,8 @@
 //! Compares plain TCP, mutual TLS and Unix sockets.
 
 use criterion::{Criterion, Throughput};
-use nacp::{NApp, Reconnect, Tls};
+use nacp::NApp;
+use nacp::connection::{Reconnect, Tls};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType};
 
 use crate::{in_turn, measure, payload, runtime};

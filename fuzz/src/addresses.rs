@@ -1,6 +1,6 @@
 use std::fmt::{Debug, Display};
 
-use nacp::Target;
+use nacp::connection::Target;
 use nacp::net::{IpRange, SocketUrl};
 use nacp::transport::Address;
 

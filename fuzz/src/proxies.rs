@@ -8,7 +8,7 @@ mod server;
 
 use data_encoding::BASE64;
 use futures_util::FutureExt as _;
-use nacp::Proxy;
+use nacp::connection::Proxy;
 use tokio::io::AsyncReadExt as _;
 
 use crate::error::ProxyError;

@@ -1,4 +1,4 @@
-use nacp::PostgresStore;
+use nacp::store::PostgresStore;
 use percent_encoding::percent_decode;
 
 const PASSWORD: &str = "hunter2";

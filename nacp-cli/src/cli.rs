@@ -7,7 +7,7 @@ mod unused;
 mod usage;
 
 use clap::{Arg, CommandFactory, Parser, Subcommand};
-use nacp::Signal;
+use nacp::jobs::Signal;
 
 use crate::client::options::{CONNECTION, DialArgs};
 #[cfg(feature = "mcp")]

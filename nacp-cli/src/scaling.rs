@@ -82,7 +82,7 @@ fn configuration_and_pem_files_are_parsed_in_linear_time() {
         &["-----BEGIN CERTIFICATE-----\n", "AAAA\r", "\u{feff} "],
         |text| {
             let file = saved(text);
-            let tls = nacp::Tls::new().authorities(file.path());
+            let tls = nacp::connection::Tls::new().authorities(file.path());
             assert!(tls.check_issuer().is_err());
         },
     );

@@ -28,8 +28,9 @@ use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
 use std::time::{Duration, SystemTime};
 
-use nacp::hub::StoreFormat;
-use nacp::{AppId, Builder, HubConfig, NApp, Sockets};
+use nacp::connection::Sockets;
+use nacp::hub::{HubConfig, StoreFormat};
+use nacp::{AppId, Builder, NApp};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -184,7 +185,7 @@ impl Service {
             .policy(self.access.clone())
             .rights(self.access.clone());
         for address in &self.config.listen {
-            builder = builder.listen(nacp::Target::from(address).address());
+            builder = builder.listen(nacp::connection::Target::from(address).address());
         }
         if let Some(bytes) = self.config.memory_max {
             builder = builder.memory_max(bytes);

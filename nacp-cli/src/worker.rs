@@ -27,7 +27,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use nacp::{AppId, Builder, LinkState, NApp};
+use nacp::monitor::LinkState;
+use nacp::{AppId, Builder, NApp};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use uuid::Uuid;

@@ -75,7 +75,7 @@ impl Folder {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
         let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
-        let uri = nacp::Tls::uri_of(&"peer".parse().unwrap());
+        let uri = nacp::connection::Tls::uri_of(&"peer".parse().unwrap());
         params.subject_alt_names = vec![
             SanType::URI(uri.try_into().unwrap()),
             SanType::IpAddress([127, 0, 0, 1].into()),

@@ -7,7 +7,8 @@ use std::process::Command;
 
 use nacp::proto::Form;
 use nacp::schemars::{self, JsonSchema};
-use nacp::{AbilityContext, HandlerError, Handlers, JobContext, NApp, Payload, with_schema};
+use nacp::serving::with_schema;
+use nacp::{AbilityContext, HandlerError, Handlers, JobContext, NApp, Payload};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_nats::{Client, Message, Subscriber};
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt as _, StreamExt as _};
-use nacp::Arrivals;
+use nacp::connection::Arrivals;
 use nacp::proto::{FrameHeader, Instance, MsgId};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 

@@ -16,8 +16,8 @@ use std::fmt;
 use std::time::Duration;
 
 use async_nats::Client;
+use nacp::connection::{Arrivals, Fabric};
 use nacp::proto::{Encoded, Instance};
-use nacp::{Arrivals, Fabric};
 use tokio::sync::watch;
 
 pub use error::NatsError;

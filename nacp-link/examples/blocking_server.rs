@@ -5,6 +5,8 @@
 //! nacp-cli probe --resume 127.0.0.1:7420
 //! ```
 
+#![expect(clippy::disallowed_methods, reason = "a driver reads the clock")]
+
 use std::error::Error;
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -13,7 +13,7 @@ pub type SmolStr = Text;
 ///
 /// 0.1 had it in `nacp-link`, which re-exports it. It is defined here because transports need it too.
 #[doc(hidden)]
-#[deprecated(since = "0.2.1", note = "use `nacp::Proof`")]
+#[deprecated(since = "0.2.1", note = "use `nacp::auth::Proof`")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_enums, reason = "it was exhaustive in 0.1")]
 pub enum Trust {

@@ -4,10 +4,13 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::sync::OnceLock;
 
+use nacp::events::SubscribeError;
+use nacp::hub::{JobResult, ScheduleError};
+use nacp::jobs::{CheckpointError, Interrupted};
 use nacp::proto::{PayloadError, PayloadReadError};
 use nacp::{
-    AppIdError, CheckpointError, ConnectError, HandlerError, Interrupted, JobResult, Rejection,
-    RequestError, ScheduleError, SendError, StartError, SubscribeError, Undelivered,
+    AppIdError, ConnectError, HandlerError, Rejection, RequestError, SendError, StartError,
+    Undelivered,
 };
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;

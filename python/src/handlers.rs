@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use ciborium::Value;
-use nacp::{
-    AbilityContext, AbilityHandler, HandlerError, Headers, JobContext, JobHandler, Payload, Signal,
-};
+use nacp::jobs::Signal;
+use nacp::serving::{AbilityHandler, JobHandler};
+use nacp::{AbilityContext, HandlerError, Headers, JobContext, Payload};
 use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;

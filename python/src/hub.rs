@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use nacp::{AppId, BulkAction, JobQuery, JobRecord, JobSelection, MessageId, NApp};
+use nacp::hub::{BulkAction, JobQuery, JobRecord, JobSelection};
+use nacp::{AppId, MessageId, NApp};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use serde::Serialize;
@@ -165,7 +166,7 @@ impl Selection {
 }
 
 #[pyclass(frozen)]
-pub(crate) struct Submitter(Local<(Arc<Mutex<nacp::Submitter>>, AppId, Arc<Host>)>);
+pub(crate) struct Submitter(Local<(Arc<Mutex<nacp::hub::Submitter>>, AppId, Arc<Host>)>);
 
 #[pymethods]
 impl Submitter {

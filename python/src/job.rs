@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-use nacp::{JobItem, JobItems, JobResponse, JobWatch, Payload, Signal};
+use nacp::Payload;
+use nacp::jobs::{JobItem, JobItems, JobResponse, JobWatch, Signal};
 use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
 use tokio::sync::{Mutex as AsyncMutex, RwLock};

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use nacp::{AppId, ConnectError, Headers, JobOptions, NApp, Payload, RequestError};
+use nacp::hub::JobOptions;
+use nacp::{AppId, ConnectError, Headers, NApp, Payload, RequestError};
 use pyo3::prelude::*;
 use serde::{Deserialize, Serialize};
 

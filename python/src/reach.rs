@@ -1,6 +1,7 @@
 //! Waits until a request would be sent at once.
 
-use nacp::{AppId, LinkState, NApp};
+use nacp::monitor::LinkState;
+use nacp::{AppId, NApp};
 
 use crate::failure::Failure;
 use crate::pending::{Answer, Output};

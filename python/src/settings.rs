@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ciborium::Value;
-use nacp::{
-    AppId, Applicant, Builder, Certificates, Decision, HubConfig, HubJob, HubSchedule, JobOptions,
-    JobStore, NApp, Payload, Reconnect, Recurrence, RegisterPolicy, Rights, Secrets, Tls, Wish,
-};
+use nacp::auth::{Applicant, Certificates, Decision, RegisterPolicy, Rights, Secrets, Wish};
+use nacp::connection::{Reconnect, Tls};
+use nacp::hub::{HubConfig, HubJob, HubSchedule, JobOptions, Recurrence};
+use nacp::store::JobStore;
+use nacp::{AppId, Builder, NApp, Payload};
 use serde::Deserialize;
 
 use crate::failure::Failure;

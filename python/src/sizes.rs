@@ -1,6 +1,7 @@
 //! Adds both sizes to the error of a message that is too large. The library's own error has neither.
 
-use nacp::{AppId, LinkInfo, NApp, Undelivered};
+use nacp::monitor::LinkInfo;
+use nacp::{AppId, NApp, Undelivered};
 
 use crate::failure::Failure;
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
-use nacp::{Payload, StreamEnd, SubscribeError, Subscription};
+use nacp::Payload;
+use nacp::events::{StreamEnd, SubscribeError, Subscription};
 use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
 use tokio::sync::Mutex;

@@ -8,11 +8,8 @@ use nacp_runtime::{Admission, AdmissionPolicy, Applicant};
 use serde::Serialize;
 
 use super::{Builder, StartError};
+use crate::auth::RegisterPolicy;
 use crate::connect::auth_supplier;
-use crate::{
-    AbilityHandler, Fabric, IntoAbility, IntoAppId, IntoJob, JobHandler, JobStorage, Listener,
-    RegisterPolicy, Transport,
-};
 
 /// # Authentication and authorization
 impl Builder {
@@ -76,7 +73,7 @@ impl Builder {
         self
     }
 
-    /// Sets the permissions of admitted apps, as [`Grants`](crate::Grants) or a function. By
+    /// Sets the permissions of admitted apps, as [`Grants`](crate::auth::Grants) or a function. By
     /// default everything is allowed. A check that panics denies the action.
     #[doc(alias("authorization", "permissions"))]
     pub fn rights(self, rights: impl Rights + 'static) -> Self {

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use super::store::Store;
 use super::{Builder, StartError};
-use crate::hub::StoreFormat;
-use crate::{HubConfig, HubStorage, JobStorage};
+use crate::hub::{HubConfig, StoreFormat};
+use crate::store::{HubStorage, JobStorage};
 
 /// # Jobs and hubs
 impl Builder {
     /// Makes keyed jobs durable, for example in a `JobStore` (feature `store`).
     ///
     /// After a restart, unfinished jobs resume from their last [checkpoint](crate::JobContext::checkpoint) and their callers
-    /// rejoin them. A job is [quarantined](crate::JobInfo::quarantined) if it cannot be decoded, or if it has crashed the
+    /// rejoin them. A job is [quarantined](crate::jobs::JobInfo::quarantined) if it cannot be decoded, or if it has crashed the
     /// process five times without a new checkpoint. Failed writes are retried; see [`NApp::health`](crate::NApp::health).
     pub fn jobs(mut self, storage: impl JobStorage) -> Self {
         self.storage = Some(Store::of_worker(Arc::new(storage)));
@@ -24,7 +24,7 @@ impl Builder {
     ///
     /// Callers [`run`](crate::NApp::run) jobs on it as on any app. It assigns them to the apps that declare the job and connect to
     /// it or to its gateway. When a worker is lost, another resumes from the last [checkpoint](crate::JobContext::checkpoint).
-    /// Beyond loopback, [`Allowed::offer`](crate::Allowed::offer) must name the workers.
+    /// Beyond loopback, [`Allowed::offer`](crate::auth::Allowed::offer) must name the workers.
     ///
     /// This app can be a caller too: it addresses the hub's jobs to its own id, and needs no permission.
     ///
@@ -105,7 +105,7 @@ impl Builder {
 
     /// Limits the number of unfinished keyed jobs that one caller has started. Default 16,384.
     ///
-    /// The first request for each does not count against [`Config::max_requests`](crate::Config::max_requests).
+    /// The first request for each does not count against [`Config::max_requests`](crate::connection::Config::max_requests).
     pub const fn max_jobs_per_caller(mut self, count: usize) -> Self {
         self.jobs.max_jobs_per_caller = count;
         self

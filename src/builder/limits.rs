@@ -3,15 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use nacp_link::{Config, OverflowPolicy, Rights};
+use nacp_link::{Config, OverflowPolicy};
 use nacp_proto::Form;
-use serde::Serialize;
 
 use super::Builder;
-use crate::{
-    AbilityHandler, Fabric, IntoAbility, IntoAppId, IntoJob, JobHandler, JobStorage, Listener,
-    RegisterPolicy, Transport,
-};
 
 macro_rules! forwarded {
     ($($(#[doc = $doc:literal])+ $name:ident: $type:ty;)+) => {

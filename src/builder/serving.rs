@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use nacp_link::Rights;
 use nacp_proto::Payload;
 use nacp_runtime::{Incoming, Middleware};
-use serde::Serialize;
 
 use super::Builder;
 use crate::closures::Raw;
+use crate::connection::Fabric;
 use crate::handlers::{entry, handlers_of};
-use crate::{
-    AbilityContext, AbilityHandler, Fabric, HandlerError, Handlers, IntoAbility, IntoAppId,
-    IntoJob, JobContext, JobHandler, JobStorage, Listener, RegisterPolicy, Transport,
-};
+use crate::serving::{AbilityHandler, IntoAbility, IntoJob, JobHandler};
+use crate::{AbilityContext, HandlerError, Handlers, JobContext};
 
 /// # Serving
 impl Builder {

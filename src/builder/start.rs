@@ -5,20 +5,19 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
-use nacp_link::{Admittance, Config, ConfigError, Node, Rights};
+use nacp_link::{Admittance, Config, ConfigError, Node};
 use nacp_proto::{AppId, AppIdError, Entry, PayloadError};
 use nacp_runtime::{Driver, Exposure, ReservedId, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
-use serde::Serialize;
 use thiserror::Error;
 
 use super::Builder;
 use super::store::load;
-use crate::{
-    AbilityHandler, DuplicateHandler, Fabric, IntoAbility, IntoAppId, IntoJob, JobHandler,
-    JobStorage, Listener, NApp, RegisterPolicy, ScheduleError, StorageError, Transport,
-    TransportError,
-};
+use crate::NApp;
+use crate::connection::{Listener, Transport, TransportError};
+use crate::hub::ScheduleError;
+use crate::serving::DuplicateHandler;
+use crate::store::StorageError;
 
 /// An error returned by [`Builder::start`].
 #[derive(Debug, Error)]

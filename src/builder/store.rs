@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use nacp_proto::AppId;
 use nacp_runtime::{Driver, Hub};
 
-use crate::{JobStorage, StorageError};
+use crate::store::{JobStorage, StorageError};
 
 /// Passes a store's contents to the running driver.
 pub(super) type Resume = Box<dyn FnOnce(&Arc<Driver>) + Send>;

@@ -3,15 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_link::{Config, Rights};
+use nacp_link::Config;
 use nacp_transport_tcp::Options;
-use serde::Serialize;
 
 use super::Builder;
-use crate::{
-    AbilityHandler, Fabric, IntoAbility, IntoAppId, IntoJob, JobHandler, JobStorage, Listener,
-    Reconnect, RegisterPolicy, Sockets, Transport,
-};
+use crate::connection::{Reconnect, Sockets, Transport};
 
 /// # Transports
 impl Builder {
@@ -27,7 +23,7 @@ impl Builder {
 
     /// Sets the TLS identity and trust roots for `tls://` and `wss://` addresses.
     #[cfg(feature = "tls")]
-    pub fn tls(self, tls: crate::Tls) -> Self {
+    pub fn tls(self, tls: crate::connection::Tls) -> Self {
         self.with_sockets(|sockets| sockets.tls(tls))
     }
 
@@ -61,7 +57,7 @@ impl Builder {
 
     /// Dials `ws://` and `wss://` addresses through an HTTP proxy. Has no effect with a custom [`transport`](Self::transport).
     #[cfg(feature = "ws")]
-    pub fn proxy(self, proxy: crate::Proxy) -> Self {
+    pub fn proxy(self, proxy: crate::connection::Proxy) -> Self {
         self.with_sockets(|sockets| sockets.proxy(proxy))
     }
 

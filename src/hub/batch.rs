@@ -5,10 +5,8 @@ use nacp_proto::{AppId, AppIdError, Text};
 use nacp_runtime::{cooperate, cooperate_on_error};
 use serde::Serialize;
 
-use crate::{
-    BatchInfo, IntoAppId, JobOptions, JobQuery, JobSelection, NApp, Payload, Rejection,
-    RequestError, ResultPage, SubmitReport,
-};
+use crate::hub::{BatchInfo, JobOptions, JobQuery, JobSelection, ResultPage, SubmitReport};
+use crate::{IntoAppId, NApp, Payload, Rejection, RequestError};
 
 /// Submits any number of jobs to a hub, up to 1000 or 1 MiB with each request. [`NApp::submitter`] returns it.
 ///
@@ -17,7 +15,7 @@ use crate::{
 ///
 /// ```
 /// # async fn example(app: nacp::NApp, paths: Vec<String>) -> Result<(), nacp::RequestError> {
-/// let mut jobs = app.submitter("hub", "summarize", nacp::JobOptions::default().batch("june"));
+/// let mut jobs = app.submitter("hub", "summarize", nacp::hub::JobOptions::default().batch("june"));
 /// for path in &paths {
 ///     jobs.push(Some(path), path).await?;
 /// }

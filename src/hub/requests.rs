@@ -6,10 +6,11 @@ use nacp_runtime::cooperate_on_error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{
-    HubConfig, HubConfigError, HubSchedule, IntoAppId, JobLog, JobPage, JobQuery, JobRecord, NApp,
-    Payload, QueueInfo, Rejection, RequestError, ScheduleError,
+use crate::hub::{
+    HubConfig, HubConfigError, HubSchedule, JobLog, JobPage, JobQuery, JobRecord, QueueInfo,
+    ScheduleError,
 };
+use crate::{IntoAppId, NApp, Payload, Rejection, RequestError};
 
 /// # Hubs
 ///
@@ -75,13 +76,13 @@ impl NApp {
         .await
     }
 
-    /// Returns the counts and the workers of each job name that this app may [control](crate::Wish::Steer).
+    /// Returns the counts and the workers of each job name that this app may [control](crate::auth::Wish::Steer).
     pub async fn queues(&self, hub: impl IntoAppId) -> Result<Vec<QueueInfo>, RequestError> {
         self.call_hub(hub, wire::QUEUES, Payload::empty()).await
     }
 
     /// Pauses or resumes the queue of a job name, until that is changed again. A paused queue accepts jobs and lets attempts
-    /// continue, but starts none. It needs the permission to [control](crate::Wish::Steer) the name.
+    /// continue, but starts none. It needs the permission to [control](crate::auth::Wish::Steer) the name.
     #[doc(alias("pause_queue", "resume_queue"))]
     pub async fn set_queue_paused(
         &self,
@@ -126,7 +127,7 @@ impl NApp {
         self.driver().reconfigure_hub(config)
     }
 
-    /// Replaces the [schedules](crate::HubConfig::schedules) of this app's own hub, until it is restarted. Those whose id and
+    /// Replaces the [schedules](crate::hub::HubConfig::schedules) of this app's own hub, until it is restarted. Those whose id and
     /// recurrence are unchanged continue as they were.
     ///
     /// # Errors

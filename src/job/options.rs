@@ -43,7 +43,7 @@ macro_rules! job_options {
             self
         }
 
-        /// Discards [repeated](crate::JobItem::is_repeat) parts. This is correct only if the handler produces the same parts each time.
+        /// Discards [repeated](crate::jobs::JobItem::is_repeat) parts. This is correct only if the handler produces the same parts each time.
         pub const fn skip_repeated_parts(mut self) -> Self {
             self.job.skips_repeats = true;
             self

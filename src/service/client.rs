@@ -9,7 +9,8 @@ use nacp_runtime::{Download, MethodCall, Outgoing, Route, Source, Upload, Watch}
 use serde::Serialize;
 
 use super::job::JobCall;
-use crate::{Handlers, Headers, IntoAppId, MemoryTransport, NApp};
+use crate::connection::MemoryTransport;
+use crate::{Handlers, Headers, IntoAppId, NApp};
 
 /// Makes requests to one destination, with a default timeout and headers. Clones are cheap, and keep the app alive as its handle does.
 ///

@@ -8,7 +8,8 @@ use nacp_runtime::{CallError, Outgoing, OutgoingJob, Route, ServiceError};
 use serde::de::DeserializeOwned;
 
 use crate::job::job_options;
-use crate::{HandlerError, Job, RequestError, TypedItem, TypedJob};
+use crate::jobs::{TypedItem, TypedJob};
+use crate::{HandlerError, Job, RequestError};
 
 /// A request for a job with progress updates of type `P`. Await it for the result, or [`start`](Self::start) it for a handle.
 ///

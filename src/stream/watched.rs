@@ -7,7 +7,8 @@ use tokio::sync::watch;
 
 use crate::closures::Typed;
 use crate::closures::signature::Function;
-use crate::{HandlerError, IntoJob, JobContext, JobHandler, With};
+use crate::serving::{IntoJob, JobHandler, With};
+use crate::{HandlerError, JobContext};
 
 /// The handler of a watch, returned by [`watched`].
 #[derive(Debug, Clone)]

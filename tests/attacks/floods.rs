@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use nacp::RequestKind;
+use nacp::monitor::RequestKind;
 use nacp::proto::{
     Body, ChunkSize, Chunker, Decl, Entry, FrameHeader, Message, MessageId, MsgId, Payload,
     PeerInfo, Register, Version,

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use nacp::NApp;
+use nacp::monitor::RequestKind;
 use nacp::proto::{Body, Message, Payload};
-use nacp::{NApp, RequestKind};
 use nacp_test_support::hand::{Hand, fresh_id, request};
 use tokio::time::Instant;
 

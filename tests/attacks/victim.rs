@@ -7,13 +7,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::auth::Admission;
+use nacp::auth::{Admission, Applicant, Decision};
+use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
 use nacp::proto::Payload;
 use nacp::transport::{Connection, Options};
-use nacp::{
-    AbilityContext, Applicant, Channel, Decision, HandlerError, Listener, NApp, RequestError,
-    Stages, Target, Transport, TransportError,
-};
+use nacp::{AbilityContext, HandlerError, NApp, RequestError};
 use nacp_test_support::process::{allow_many_descriptors, this_program};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;

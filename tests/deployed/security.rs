@@ -6,8 +6,9 @@ mod logs;
 mod policy;
 mod rights;
 
+use nacp::connection::Channel;
 use nacp::transport::Options;
-use nacp::{AppId, Channel, Payload};
+use nacp::{AppId, Payload};
 use nacp_test_deployed::{Deployment, Sessions};
 use nacp_test_support::hand::Hand;
 

@@ -1,7 +1,8 @@
 //! Addresses with colons in them, from what a user writes to a link that is online.
 
+use nacp::connection::{Target, TransportError};
 use nacp::transport::ConnectError as TcpError;
-use nacp::{ConnectError, NApp, StartError, Target, TransportError};
+use nacp::{ConnectError, NApp, StartError};
 
 use crate::support::{Outcome, within};
 
@@ -132,7 +133,7 @@ async fn what_is_no_address_is_told_before_any_dial() -> Outcome {
     // The last port is one, so this is resolved.
     let resolved = failure(&app, "no-such-host.invalid:65535").await;
     assert!(is_unresolved(&resolved), "{resolved}");
-    assert_eq!(app.totals(), nacp::Totals::default());
+    assert_eq!(app.totals(), nacp::monitor::Totals::default());
     Ok(())
 }
 
@@ -145,7 +146,7 @@ async fn an_app_without_a_policy_listens_for_other_machines_only_if_it_says_so()
         "{refused:?}"
     );
     open().admit_everybody().start().await?;
-    let nobody = nacp::Allowlist::new([]);
+    let nobody = nacp::auth::Allowlist::new([]);
     open().policy(nobody).start().await?;
     Ok(())
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use nacp::{HandlerError, JobContext, LinkState, OverflowPolicy, RequestError, Undelivered};
+use nacp::connection::OverflowPolicy;
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, RequestError, Undelivered};
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::Wire;
 
@@ -19,7 +21,7 @@ over_both! {
             async move {
                 may_read.acquire().await?.forget();
                 let mut heard = Vec::new();
-                while let Some(nacp::Signal::Normal(payload)) = ctx.next_signal().await {
+                while let Some(nacp::jobs::Signal::Normal(payload)) = ctx.next_signal().await {
                     heard.push(payload.decode::<u32>()?);
                 }
                 Ok::<_, HandlerError>(heard)

@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use nacp::monitor::NodeEvent;
 use nacp::proto::{Body, Message, MessageId, PeerInfo, Register, Version};
 use nacp::transport::{Lane, Options, connect_to};
-use nacp::{AppId, HandlerError, NApp, NodeEvent};
+use nacp::{AppId, HandlerError, NApp};
 use nacp_test_support::hand::{Hand, fresh_id, request};
 use nacp_test_support::wire::Wire;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -190,7 +191,7 @@ async fn a_payload_that_is_nested_too_deep_is_refused_with_one_report() -> Outco
         assert!(hand.is_answered().await);
         let mut events = server.events();
         let marked = request(
-            nacp::RequestKind::Ability,
+            nacp::monitor::RequestKind::Ability,
             "echo",
             nacp::Payload::new("here")?,
         );
@@ -290,7 +291,7 @@ async fn declared_sizes_take_no_memory_before_their_bytes_come() -> Outcome {
     Ok(())
 }
 
-async fn peer_error(events: &mut nacp::Events) -> String {
+async fn peer_error(events: &mut nacp::monitor::Events) -> String {
     loop {
         let event: NodeEvent = events.next().await.expect("the node ended");
         if &*event.name == "nact:peer:error" {

@@ -2,8 +2,11 @@
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join_all};
+use nacp::connection::{MemoryTransport, Reconnect};
+use nacp::jobs::Signal;
+use nacp::monitor::LinkState;
 use nacp::proto::MessageId;
-use nacp::{HandlerError, JobContext, LinkState, MemoryTransport, Reconnect, Signal};
+use nacp::{HandlerError, JobContext};
 use tokio::sync::mpsc;
 use tokio::task::coop::{consume_budget, has_budget_remaining};
 

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use nacp::{HandlerError, Job, LinkState, NApp, Payload, SendError, Undelivered};
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, Job, NApp, Payload, SendError, Undelivered};
 
 use crate::support::{Heard, Line, Net, Outcome, hearing, quick, sees, target, until, within};
 

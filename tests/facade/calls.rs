@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use crate::support::{Net, Outcome, sees, target, within};
 use ciborium::Value as Cbor;
+use nacp::connection::{ConnectStage, DialError};
+use nacp::monitor::LinkState;
 use nacp::{
-    AbilityContext, ConnectError, ConnectStage, DialError, HandlerError, LinkState, NApp, Payload,
-    RequestError, StartError, Undelivered,
+    AbilityContext, ConnectError, HandlerError, NApp, Payload, RequestError, StartError,
+    Undelivered,
 };
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use nacp::{HandlerError, JobContext, LinkState, OverflowPolicy};
+use nacp::connection::OverflowPolicy;
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext};
 use nacp_test_support::faults::Flow;
 use nacp_test_support::hand::{Hand, fresh_id};
 use nacp_test_support::wire::Wire;
@@ -129,7 +131,7 @@ async fn an_immediate_reconnect_still_backs_off() -> Outcome {
     let mut server = net.hands("server").await;
     let client = net
         .node("client")
-        .reconnect(nacp::Reconnect::after(Duration::ZERO))
+        .reconnect(nacp::connection::Reconnect::after(Duration::ZERO))
         .start()
         .await?;
     let connecting = tokio::spawn(client.connect(server.target()).into_future());

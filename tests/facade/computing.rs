@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use nacp::{Builder, HandlerError, HubConfig, JobContext, JobQuery, JobStore, NApp, RequestError};
+use nacp::hub::{HubConfig, JobQuery};
+use nacp::store::JobStore;
+use nacp::{Builder, HandlerError, JobContext, NApp, RequestError};
 use tokio::runtime::Runtime;
 use tokio::task::block_in_place;
 

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use nacp::{
-    Ability, AbilityContext, EventType, HandlerError, Headers, HubConfig, JobContext, JobStore,
-    JobType, MemoryTransport, NApp, RequestError, TypedContext, with_schema,
-};
+use nacp::connection::MemoryTransport;
+use nacp::events::EventType;
+use nacp::hub::HubConfig;
+use nacp::jobs::{JobType, TypedContext};
+use nacp::serving::{Ability, with_schema};
+use nacp::store::JobStore;
+use nacp::{AbilityContext, HandlerError, Headers, JobContext, NApp, RequestError};
 
 use crate::support::{Net, Outcome, target};
 

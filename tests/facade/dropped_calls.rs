@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use nacp::{AbilityContext, Builder, HandlerError, MemoryTransport, NApp};
+use nacp::connection::MemoryTransport;
+use nacp::{AbilityContext, Builder, HandlerError, NApp};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::isolation::passed_in_own_process;

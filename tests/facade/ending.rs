@@ -5,9 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake};
 use std::time::Duration;
 
+use nacp::connection::DialError;
+use nacp::events::{StreamEnd, SubscribeError};
+use nacp::jobs::Signal;
+use nacp::monitor::LinkState;
 use nacp::{
-    AbilityContext, ConnectError, DialError, HandlerError, JobContext, LinkState, NApp,
-    RequestError, SendError, Signal, StreamEnd, SubscribeError, Undelivered,
+    AbilityContext, ConnectError, HandlerError, JobContext, NApp, RequestError, SendError,
+    Undelivered,
 };
 use nacp_test_support::wire::Wire;
 use tokio::task::JoinHandle;
@@ -18,7 +22,7 @@ use crate::support::{Net, Outcome, app, sees, target, until, within};
 const TERMINATED: Undelivered = Undelivered::Terminated;
 
 /// Takes a watch when it is woken.
-struct WatchOnWake(NApp, Mutex<Option<nacp::LinkWatch>>);
+struct WatchOnWake(NApp, Mutex<Option<nacp::monitor::LinkWatch>>);
 
 impl Wake for WatchOnWake {
     fn wake(self: Arc<Self>) {
@@ -55,9 +59,9 @@ async fn pending_event(ctx: JobContext, (): ()) -> Result<(), HandlerError> {
 struct Waiters {
     requests: Vec<JoinHandle<Result<(), RequestError>>>,
     jobs: Vec<nacp::Job>,
-    streams: Vec<nacp::Subscription>,
+    streams: Vec<nacp::events::Subscription>,
     online: Vec<JoinHandle<Result<(), Undelivered>>>,
-    watch: nacp::LinkWatch,
+    watch: nacp::monitor::LinkWatch,
 }
 
 async fn waiters(client: &NApp) -> Result<Waiters, Box<dyn std::error::Error>> {
@@ -158,7 +162,7 @@ async fn nothing_is_taken(client: &NApp) -> Outcome {
     );
     client.disconnect("server").await?;
     assert_eq!(client.emit("x", &1)?, 0);
-    let nothing = nacp::NodeInfo::default();
+    let nothing = nacp::monitor::NodeInfo::default();
     until("everything to be given back", || client.info() == nothing).await;
     Ok(())
 }

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use nacp::events::{SubscribeError, Subscription};
+use nacp::monitor::LinkState;
 use nacp::proto::MessageType;
-use nacp::{Builder, LinkState, NApp, SubscribeError, Subscription};
+use nacp::{Builder, NApp};
 use nacp_test_support::wire::Wire;
 
 use crate::support::{Net, Outcome, sees, target, within};

@@ -5,7 +5,9 @@ use std::fmt::Debug;
 use std::net::{IpAddr, Ipv4Addr};
 
 use futures_util::stream;
-use nacp::{Builder, Form, HandlerError, JobContext, MemoryTransport, NApp, Signal};
+use nacp::connection::MemoryTransport;
+use nacp::jobs::Signal;
+use nacp::{Builder, Form, HandlerError, JobContext, NApp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

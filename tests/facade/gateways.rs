@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::{
-    AbilityContext, Allowlist, Applicant, ConnectError, Decision, DialError, HandlerError, Headers,
-    JobContext, LinkState, NApp, Reconnect, RegisterPolicy, RequestError, Secrets,
-};
+use nacp::auth::{Allowlist, Applicant, Decision, RegisterPolicy, Secrets};
+use nacp::connection::{DialError, Reconnect};
+use nacp::monitor::LinkState;
+use nacp::{AbilityContext, ConnectError, HandlerError, Headers, JobContext, NApp, RequestError};
 use nacp_test_support::wire::Wire;
 
 use crate::support::{Clock, Net, Outcome, app, sees, target, within};
@@ -201,7 +201,7 @@ async fn what_goes_through_a_gateway_survives_the_cut_behind_it() -> Outcome {
             let hearing = std::sync::Arc::clone(&hearing);
             async move {
                 ctx.progress_and_wait("ready").await?;
-                while let Some(nacp::Signal::Normal(payload)) = ctx.next_signal().await {
+                while let Some(nacp::jobs::Signal::Normal(payload)) = ctx.next_signal().await {
                     hearing.lock().unwrap().push(payload.decode::<u32>()?);
                 }
                 Ok::<_, HandlerError>(())
@@ -237,7 +237,7 @@ async fn what_goes_through_a_gateway_survives_the_cut_behind_it() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_to_an_app_that_no_gateway_knows_ends_at_once() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let gateway = net.server("gateway").gateway().start().await?;
     let a = net.node("a").start().await?;
     a.connect(target(&gateway)).await?;
@@ -290,7 +290,7 @@ async fn subscriptions_through_a_gateway_survive_its_loss_and_return() -> Outcom
 
 #[tokio::test(start_paused = true)]
 async fn an_app_ends_at_once_though_one_behind_its_gateway_was_killed() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let gateway = net.server("gateway").gateway().start().await?;
     let echo = async |n: u32| Ok::<_, HandlerError>(n);
     let killed = net.node("killed").ability("echo", echo).start().await?;
@@ -308,7 +308,7 @@ async fn an_app_ends_at_once_though_one_behind_its_gateway_was_killed() -> Outco
 
 #[tokio::test(start_paused = true)]
 async fn a_job_with_a_key_goes_on_when_its_worker_behind_a_gateway_restarts() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let gateway = net.server("gateway").gateway().start().await?;
     let client = net.node("client").start().await?;
     client.connect(target(&gateway)).await?;

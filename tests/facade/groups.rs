@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use nacp::{HandlerError, JobContext, LinkState, NApp, RequestError, Undelivered};
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, NApp, RequestError, Undelivered};
 use nacp_test_support::wire::Wire;
 use tokio::sync::Semaphore;
 

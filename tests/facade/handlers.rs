@@ -5,10 +5,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nacp::connection::OverflowPolicy;
+use nacp::events::SubscribeError;
+use nacp::jobs::Signal;
+use nacp::monitor::{LinkState, Report};
 use nacp::proto::Body;
 use nacp::{
-    AbilityContext, HandlerError, Handlers, JobContext, LinkState, NApp, OverflowPolicy, Report,
-    RequestError, SendError, Signal, SubscribeError, Undelivered,
+    AbilityContext, HandlerError, Handlers, JobContext, NApp, RequestError, SendError, Undelivered,
 };
 use nacp_test_support::stopwatch::Stopwatch;
 
@@ -63,7 +66,7 @@ over_both! {
         }
         let count = |index: usize| {
             let heard = Arc::clone(&heard[index]);
-            move |_: &nacp::bus::Event<'_, nacp::Value>| {
+            move |_: &nacp::bus::Event<'_, nacp::events::Value>| {
                 heard.fetch_add(1, Ordering::SeqCst);
             }
         };
@@ -385,7 +388,7 @@ async fn a_handler_that_sends_without_end_gives_way_to_others() -> Outcome {
 
 #[tokio::test]
 async fn a_handler_that_has_a_subscription_can_be_refused_and_removed() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let server = net.server("server").start().await?;
     let client = net.node("client").start().await?;
     client.connect(target(&server)).await?;
@@ -407,7 +410,7 @@ async fn a_handler_that_has_a_subscription_can_be_refused_and_removed() -> Outco
 
 #[tokio::test]
 async fn a_listener_to_an_attempt_may_have_a_subscription() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let (server, other) = (net.server("server"), net.server("other"));
     let (server, other) = (server.start().await?, other.start().await?);
     let client = net.node("client").start().await?;

@@ -3,13 +3,14 @@
 use std::future::IntoFuture as _;
 
 use async_trait::async_trait;
+use nacp::auth::{Applicant, Decision};
+use nacp::connection::{
+    Channel, Listener, RequestHeaders, Sockets, Stages, Target, Transport, TransportError,
+};
 use nacp::transport::Options;
 use nacp::websocket::WebSocket;
 use nacp::websocket::http::StatusCode;
-use nacp::{
-    Applicant, Channel, ConnectError, Decision, Listener, NApp, RequestHeaders, Sockets, Stages,
-    Target, Transport, TransportError,
-};
+use nacp::{ConnectError, NApp};
 use nacp_test_deployed::Authority;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -129,7 +130,7 @@ async fn connecting_again_replaces_an_expired_token_for_later_reconnects() -> Ou
         let connection = within(token, admit(&listener, &server, token)).await;
         connecting.await??;
         connection.abort();
-        crate::support::sees(&client, "server", nacp::LinkState::Offline).await;
+        crate::support::sees(&client, "server", nacp::monitor::LinkState::Offline).await;
     }
     within("a reconnect", admit(&listener, &server, "new")).await;
     assert_eq!(client.request::<u32>("server", "echo", &7).await?, 7);

@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::{
-    Channel, Listener, MemoryTransport, NApp, Sockets, Stages, Target, Transport, TransportError,
+use nacp::NApp;
+use nacp::connection::{
+    Channel, Listener, MemoryTransport, Sockets, Stages, Target, Transport, TransportError,
 };
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nacp::connection::{MemoryTransport, Reconnect};
 use nacp::link::Reason;
+use nacp::monitor::{LinkState, RequestKind};
 use nacp::proto::{Body, MessageId, MessageType, Response};
-use nacp::{
-    HandlerError, JobContext, LinkState, MemoryTransport, NApp, Payload, Reconnect, RequestKind,
-    SendError, Undelivered,
-};
+use nacp::{HandlerError, JobContext, NApp, Payload, SendError, Undelivered};
 use nacp_test_support::hand::{Hand, fresh_id};
 use nacp_test_support::wire::Wire;
 use tokio::sync::Semaphore;

@@ -6,10 +6,9 @@ use std::future::IntoFuture as _;
 use std::process::Stdio;
 use std::time::Duration;
 
-use nacp::{
-    Builder, HandlerError, Interrupted, JobContext, LinkState, NApp, Payload, RequestError, Signal,
-    Undelivered,
-};
+use nacp::jobs::{Interrupted, Signal};
+use nacp::monitor::LinkState;
+use nacp::{Builder, HandlerError, JobContext, NApp, Payload, RequestError, Undelivered};
 use nacp_test_support::port::closed_port;
 use serde::Deserialize;
 use serde_json::{Value, json};

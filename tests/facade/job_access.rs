@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use nacp::{
-    Allowed, AppId, Builder, Grants, HandlerError, JobAccess, JobAction, JobContext, JobStore,
-    MemoryTransport, NApp, RequestError, Rights, SendError, Signal, Undelivered, Wish,
-};
+use nacp::auth::{Allowed, Grants, JobAccess, JobAction, Rights, Wish};
+use nacp::connection::MemoryTransport;
+use nacp::jobs::Signal;
+use nacp::store::JobStore;
+use nacp::{AppId, Builder, HandlerError, JobContext, NApp, RequestError, SendError, Undelivered};
 
 use crate::support::{Net, Outcome, app, target, within};
 

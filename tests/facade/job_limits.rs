@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use nacp::{HandlerError, JobContext, JobState};
+use nacp::jobs::JobState;
+use nacp::{HandlerError, JobContext};
 use tokio::sync::Semaphore;
 
 use crate::support::{Net, Outcome, quick, target, within};

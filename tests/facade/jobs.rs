@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use nacp::{
-    HandlerError, Interrupted, JobContext, LinkState, Payload, RequestError, SendError, Signal,
-    Undelivered,
-};
+use nacp::jobs::{Interrupted, Signal};
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, Payload, RequestError, SendError, Undelivered};
 
 use crate::support::{Net, Outcome, sees, target, within};
 

@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::transport::{Connection, Options};
-use nacp::{
-    AbilityContext, Channel, HandlerError, JobContext, LinkState, Listener, NApp, Reconnect,
-    Sockets, Stages, Target, Transport, TransportError,
+use nacp::connection::{
+    Channel, Listener, Reconnect, Sockets, Stages, Target, Transport, TransportError,
 };
+use nacp::monitor::LinkState;
+use nacp::transport::{Connection, Options};
+use nacp::{AbilityContext, HandlerError, JobContext, NApp};
 use tokio::runtime::{Builder, Handle};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;

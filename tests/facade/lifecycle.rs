@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use nacp::connection::{DialError, Reconnect};
+use nacp::events::StreamEnd;
 use nacp::link::Cause;
+use nacp::monitor::{LinkState, LinkWatch};
 use nacp::proto::MessageType;
-use nacp::{
-    ConnectError, DialError, HandlerError, LinkState, LinkWatch, Reconnect, RequestError,
-    SendError, StreamEnd, Undelivered,
-};
+use nacp::{ConnectError, HandlerError, RequestError, SendError, Undelivered};
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::Wire;
 
@@ -171,7 +171,7 @@ async fn a_link_lives_from_its_register_to_the_end_of_its_node() -> Outcome {
         within("the call", never).await?,
         Err(RequestError::Undelivered(terminated))
     );
-    assert_eq!(a.info(), nacp::NodeInfo::default());
+    assert_eq!(a.info(), nacp::monitor::NodeInfo::default());
     let late = a.connect(line.target()).await;
     assert!(
         matches!(late, Err(ConnectError::Register(DialError::Terminated))),

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use nacp::{
-    ConnectError, DialError, HandlerError, JobContext, LinkState, NApp, Reconnect, StreamEnd,
-    Undelivered,
-};
+use nacp::connection::{DialError, Reconnect};
+use nacp::events::StreamEnd;
+use nacp::monitor::LinkState;
+use nacp::{ConnectError, HandlerError, JobContext, NApp, Undelivered};
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::{VOID, Wire};
 
@@ -372,7 +372,7 @@ async fn an_app_that_moves_to_another_connection_takes_its_link_along() -> Outco
 
 #[tokio::test(start_paused = true)]
 async fn a_second_node_of_one_name_is_refused_while_the_first_lives() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let server = net.server("server").start().await?;
     let first = net.node("twin").start().await?;
     first.connect(target(&server)).await?;
@@ -396,7 +396,7 @@ async fn a_second_node_of_one_name_is_refused_while_the_first_lives() -> Outcome
 
 #[tokio::test]
 async fn dialling_a_node_that_refuses_for_good_ends_the_attempts() -> Outcome {
-    let secret = nacp::Secrets::new([(app("client"), "right")]);
+    let secret = nacp::auth::Secrets::new([(app("client"), "right")]);
     let server = Net::Tcp
         .restartable("server")
         .policy(secret)
@@ -414,7 +414,7 @@ async fn dialling_a_node_that_refuses_for_good_ends_the_attempts() -> Outcome {
     drop(server);
     let server = within("the port", async {
         loop {
-            let policy = nacp::Secrets::new([(app("client"), "another")]);
+            let policy = nacp::auth::Secrets::new([(app("client"), "another")]);
             match NApp::builder("server")
                 .listen(addr)
                 .policy(policy)
@@ -457,7 +457,7 @@ async fn who_has_joined_an_attempt_elsewhere_makes_his_own_when_that_has_failed(
 
 #[tokio::test(start_paused = true)]
 async fn who_waits_for_an_app_sees_it_come_however_much_else_changes() -> Outcome {
-    let net = Net::Memory(nacp::MemoryTransport::new());
+    let net = Net::Memory(nacp::connection::MemoryTransport::new());
     let (server, other) = (net.server("server"), net.server("other"));
     let (server, other) = (server.start().await?, other.start().await?);
     let client = net.node("client").start().await?;

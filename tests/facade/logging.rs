@@ -5,7 +5,9 @@ use std::future::IntoFuture as _;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use nacp::{AppId, ConnectError, MemoryTransport, NApp, RequestError, Secrets};
+use nacp::auth::Secrets;
+use nacp::connection::MemoryTransport;
+use nacp::{AppId, ConnectError, NApp, RequestError};
 use tokio::time::timeout;
 
 use crate::isolation;
@@ -133,8 +135,8 @@ fn an_implicit_plain_fallback_for_tls_is_logged() -> Outcome {
     }
     let kept = Kept::default();
     let _guard = tracing::subscriber::set_default(kept.clone());
-    "a@tls://one:1,tcp://two:2".parse::<nacp::Target>()?;
-    "a@tls://one:1,three:3".parse::<nacp::Target>()?;
+    "a@tls://one:1,tcp://two:2".parse::<nacp::connection::Target>()?;
+    "a@tls://one:1,three:3".parse::<nacp::connection::Target>()?;
     let warning =
         "this address is not encrypted, unlike the others: prefix it with tls:// or tcp://";
     assert_eq!(kept.count(Level::WARN, warning), 1);

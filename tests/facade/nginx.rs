@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
+use nacp::auth::{Applicant, Decision, RegisterPolicy};
+use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
 use nacp::transport::Options;
 use nacp::websocket::WebSocket;
-use nacp::{
-    Applicant, Channel, Decision, HandlerError, Listener, NApp, RegisterPolicy, Stages, Target,
-    Transport, TransportError,
-};
+use nacp::{HandlerError, NApp};
 use nacp_test_support::nginx::Nginx;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};

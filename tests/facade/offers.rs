@@ -3,10 +3,12 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use nacp::connection::Target;
 use nacp::schemars::{self, JsonSchema};
+use nacp::serving::{DuplicateHandler, with_schema};
 use nacp::{
-    AppId, DuplicateHandler, HandlerError, Handlers, JobContext, NApp, Payload, RequestError,
-    SendError, StartError, Target, Undelivered, with_schema,
+    AppId, HandlerError, Handlers, JobContext, NApp, Payload, RequestError, SendError, StartError,
+    Undelivered,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -47,7 +49,7 @@ over_both! {
 
         assert!(server.remove_ability("add") && server.remove_job("same"));
         assert!(!server.remove_ability("add") && !server.remove_job("add"));
-        assert_eq!(client.introduce("server").await?, nacp::Decl::default());
+        assert_eq!(client.introduce("server").await?, nacp::monitor::Decl::default());
         let gone = client.request::<i32>("server", "add", &json!({"a": 1})).await;
         assert!(matches!(gone, Err(RequestError::NotFound(_))), "{gone:?}");
         let mut gone = client.run("server", "same", &5).await?;

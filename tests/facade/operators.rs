@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use nacp::{
-    HandlerError, JobContext, JobState, MemoryTransport, MessageId, NApp, RequestError, Signal,
-};
+use nacp::connection::MemoryTransport;
+use nacp::jobs::{JobState, Signal};
+use nacp::{HandlerError, JobContext, MessageId, NApp, RequestError};
 
 use crate::support::{Clock, Net, Outcome, target, within};
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use nacp::{Builder, HandlerError, JobContext, MemoryTransport, NApp, Reconnect, RequestError};
+use nacp::connection::{MemoryTransport, Reconnect};
+use nacp::{Builder, HandlerError, JobContext, NApp, RequestError};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Net, Outcome, app, target};

@@ -1,6 +1,7 @@
 //! Results that come in parts, none of which is ever skipped (specification, section 15).
 
-use nacp::{HandlerError, JobContext, RequestError, SendError, Signal, Undelivered};
+use nacp::jobs::Signal;
+use nacp::{HandlerError, JobContext, RequestError, SendError, Undelivered};
 
 use crate::support::{Heard, Net, Outcome, target, until, within};
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::FutureExt;
+use nacp::NApp;
 use nacp::bus::Pattern;
-use nacp::{NApp, SubscribeError};
+use nacp::events::SubscribeError;
 
 use crate::support::{Net, Outcome, target, within};
 

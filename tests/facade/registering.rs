@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use nacp::auth::{Applicant, Decision, RegisterPolicy};
+use nacp::connection::{Channel, MemoryTransport, Reconnect};
 use nacp::link::Reason;
+use nacp::monitor::{LinkState, RequestKind};
 use nacp::proto::{MessageType, Outcome as Answer};
 use nacp::transport::Options;
-use nacp::{
-    Applicant, Channel, Decision, HandlerError, JobContext, LinkState, MemoryTransport, NApp,
-    Payload, Reconnect, RegisterPolicy, RequestKind,
-};
+use nacp::{HandlerError, JobContext, NApp, Payload};
 use nacp_test_support::IS_RELEASE;
 use nacp_test_support::hand::{Hand, ack_of, fresh_id, request, response_to, signal_to};
 use nacp_test_support::wire::Wire;
@@ -25,7 +25,7 @@ fn hundred(builder: nacp::Builder, heard: &Heard) -> nacp::Builder {
         let heard = heard.clone();
         async move {
             for _ in 0..SIGNALS {
-                let Some(nacp::Signal::Normal(payload)) = ctx.next_signal().await else {
+                let Some(nacp::jobs::Signal::Normal(payload)) = ctx.next_signal().await else {
                     break;
                 };
                 heard.push(payload.decode::<u32>()?);

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::{
-    HandlerError, Interrupted, JobContext, LinkState, MemoryTransport, NApp, RequestError,
-    Undelivered,
-};
+use nacp::connection::MemoryTransport;
+use nacp::jobs::Interrupted;
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, NApp, RequestError, Undelivered};
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::Wire;
 use tokio::sync::Semaphore;

@@ -1,6 +1,9 @@
 //! Authorization of admitted apps (specification, section 10).
 
-use nacp::{Allowed, Grants, HandlerError, JobContext, NApp, RequestError, Signal, SubscribeError};
+use nacp::auth::{Allowed, Grants};
+use nacp::events::SubscribeError;
+use nacp::jobs::Signal;
+use nacp::{HandlerError, JobContext, NApp, RequestError};
 
 use crate::support::{Net, Outcome, app, target, within};
 

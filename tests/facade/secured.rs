@@ -5,11 +5,10 @@ use std::future::IntoFuture as _;
 use std::time::Duration;
 
 #[cfg(unix)]
-use nacp::Users;
-use nacp::{
-    Applicant, Builder, Certificates, ConnectError, Decision, HandlerError, MemoryTransport, NApp,
-    RegisterPolicy, Secrets, Tls, TlsError, TransportError,
-};
+use nacp::auth::Users;
+use nacp::auth::{Applicant, Certificates, Decision, RegisterPolicy, Secrets};
+use nacp::connection::{MemoryTransport, Tls, TlsError, TransportError};
+use nacp::{Builder, ConnectError, HandlerError, NApp};
 use nacp_test_deployed::Authority;
 use nacp_test_support::stopwatch::Stopwatch;
 use tokio::io::AsyncWriteExt as _;

@@ -4,7 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use nacp::{HandlerError, Handlers, JobContext, LinkState, MemoryTransport, NApp};
+use nacp::connection::MemoryTransport;
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, Handlers, JobContext, NApp};
 use tokio::time::sleep;
 
 use crate::isolation::passed_in_own_process;

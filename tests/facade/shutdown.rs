@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{join, try_join_all};
+use nacp::connection::{DialError, MemoryTransport};
+use nacp::hub::HubConfig;
+use nacp::store::JobStore;
 use nacp::{
-    AbilityContext, Builder, ConnectError, DialError, HandlerError, HubConfig, JobContext,
-    JobStore, MemoryTransport, NApp, RequestError, Undelivered,
+    AbilityContext, Builder, ConnectError, HandlerError, JobContext, NApp, RequestError,
+    Undelivered,
 };
 use tokio::runtime::Runtime;
 use tokio::time::sleep;

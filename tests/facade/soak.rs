@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use nacp::{HandlerError, JobContext, Payload, Signal};
+use nacp::jobs::Signal;
+use nacp::{HandlerError, JobContext, Payload};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{Net, Outcome, quick, seeded, within};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use nacp::{HandlerError, Reconnect};
+use nacp::HandlerError;
+use nacp::connection::Reconnect;
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::Wire;
 use tokio::time::{advance, sleep};

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::{
-    Builder, Change, Entries, HandlerError, JobContext, JobState, JobStorage, JobStore,
-    MemoryTransport, NApp, RequestError, Signal, StorageError, Undelivered,
-};
+use nacp::connection::MemoryTransport;
+use nacp::jobs::{JobState, Signal};
+use nacp::store::{Change, Entries, JobStorage, JobStore, StorageError};
+use nacp::{Builder, HandlerError, JobContext, NApp, RequestError, Undelivered};
 use tokio::sync::Semaphore;
 
 use crate::support::{Heard, Net, Outcome, quick, target, until, within};

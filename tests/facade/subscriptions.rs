@@ -1,6 +1,7 @@
 //! Events of another app's bus: subscribe, emit, notify.
 
-use nacp::{HandlerError, JobContext, NotifyError, StreamEnd, SubscribeError, Undelivered};
+use nacp::events::{NotifyError, StreamEnd, SubscribeError};
+use nacp::{HandlerError, JobContext, Undelivered};
 use nacp_test_support::wire::Wire;
 
 use crate::support::{Net, Outcome, target, within};
@@ -66,7 +67,7 @@ over_both! {
         assert_eq!(within("the acceptance", server.notify("a", "x", "for a")).await?, 1);
         assert_eq!(server.notify("b", "y", "z").await, Err(NotifyError::NotSubscribed));
         assert_eq!(server.emit("x", "for all")?, 2);
-        let text = async |stream: &mut nacp::Subscription| {
+        let text = async |stream: &mut nacp::events::Subscription| {
             within("an event", stream.next()).await.unwrap().decode::<String>()
         };
         assert_eq!(text(&mut of_a).await?, "for a");

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use nacp::{
-    AppId, Builder, Events, HandlerError, Job, JobContext, LinkState, MemoryTransport, NApp,
-    NodeEvent, Reconnect, Signal,
-};
+use nacp::connection::{MemoryTransport, Reconnect};
+use nacp::jobs::Signal;
+use nacp::monitor::{Events, LinkState, NodeEvent};
+use nacp::{AppId, Builder, HandlerError, Job, JobContext, NApp};
 pub(crate) use nacp_test_support::deadline::within;
 use nacp_test_support::faults::Faults;
 use nacp_test_support::hand::Hand;
@@ -411,7 +411,7 @@ macro_rules! over_tcp_and {
 /// Runs a test over both transports.
 macro_rules! over_both {
     ($($test:tt)+) => {
-        over_tcp_and! { Net::Memory(nacp::MemoryTransport::new()); $($test)+ }
+        over_tcp_and! { Net::Memory(nacp::connection::MemoryTransport::new()); $($test)+ }
     };
 }
 

@@ -4,10 +4,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::{
-    Channel, HandlerError, JobContext, LinkState, Listener, MemoryTransport, NApp, Reconnect,
-    Stages, Target, Transport, TransportError,
+use nacp::connection::{
+    Channel, Listener, MemoryTransport, Reconnect, Stages, Target, Transport, TransportError,
 };
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, NApp};
 use nacp_test_support::wire::{VOID, Wire};
 use tokio::time::Instant;
 

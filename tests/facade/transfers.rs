@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use nacp::{HandlerError, LinkState, NApp, Payload, Reconnect};
+use nacp::connection::Reconnect;
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, NApp, Payload};
 use nacp_test_support::IS_RELEASE;
 use nacp_test_support::hand::request;
 use nacp_test_support::wire::Wire;
 
 use nacp::link::Cause;
+use nacp::monitor::{LinkWatch, Report, RequestKind};
 use nacp::proto::{Body, ChunkSize, Response};
-use nacp::{LinkWatch, Report, RequestKind};
 
 use crate::support::{
     Clock, Heard, Net, Outcome, app, hearing, quick, sees, send_number, start_hearing, target,

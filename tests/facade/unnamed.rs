@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use nacp::{
-    Builder, ConnectStage, HandlerError, LinkState, MemoryTransport, NApp, Reconnect, Secrets,
-};
+use nacp::auth::Secrets;
+use nacp::connection::{ConnectStage, MemoryTransport, Reconnect};
+use nacp::monitor::LinkState;
+use nacp::{Builder, HandlerError, NApp};
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::{VOID, Wire};
 

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
+use nacp::connection::{DialError, OverflowPolicy};
+use nacp::events::{NotifyError, StreamEnd, SubscribeError};
+use nacp::jobs::Signal;
 use nacp::link::Cause;
+use nacp::monitor::LinkState;
 use nacp::proto::{Body, MessageId, Response};
 use nacp::{
-    AbilityContext, ConnectError, DialError, HandlerError, LinkState, NApp, NotifyError,
-    OverflowPolicy, Payload, RequestError, SendError, Signal, StreamEnd, SubscribeError,
-    Undelivered,
+    AbilityContext, ConnectError, HandlerError, NApp, Payload, RequestError, SendError, Undelivered,
 };
 use nacp_test_support::hand::{Hand, id};
 use nacp_test_support::wire::{VOID, Wire};
@@ -296,7 +298,7 @@ async fn ends<F: Future<Output = ()>>(
     let mut left = site.a.info();
     // The tasks of its connections give theirs back when they run next.
     left.memory = 0;
-    assert_eq!(left, nacp::NodeInfo::default(), "nothing is left");
+    assert_eq!(left, nacp::monitor::NodeInfo::default(), "nothing is left");
     assert_eq!(watch.next().await.unwrap().cause, at_d);
     // Every other call is tried in `ending`.
     let late = site.a.request::<()>("d", "x", &()).await;

@@ -3,9 +3,10 @@
 use std::future::IntoFuture as _;
 use std::sync::{Arc, Mutex};
 
+use nacp::auth::{Applicant, Certificates, Decision};
 use nacp::websocket::http::{Request, StatusCode};
 use nacp::websocket::{UpgradeError, WebSocket};
-use nacp::{Applicant, Certificates, ConnectError, Decision, NApp};
+use nacp::{ConnectError, NApp};
 use nacp_test_deployed::Authority;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -129,7 +130,7 @@ async fn a_connection_that_was_accepted_elsewhere_is_taken_over() -> Outcome {
             _ => Err(StatusCode::NOT_FOUND),
         };
         let socket = WebSocket::accept(stream, decide).await?;
-        server.accept(nacp::Channel::from_io(
+        server.accept(nacp::connection::Channel::from_io(
             socket,
             &nacp::transport::Options::default(),
         ));

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use nacp::connection::{Config, ConnectStage, MemoryTransport};
+use nacp::hub::{HubConfig, HubJob};
 use nacp::proto::ReassemblyLimits;
 use nacp::transport::Options;
-use nacp::{AppId, Config, ConnectStage, HubConfig, HubJob, MemoryTransport, NApp};
+use nacp::{AppId, NApp};
 
 const PAGES: &str = concat!(
     include_str!("../../docs/guide/configuration.md"),

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use nacp::Undelivered::{self, Evicted, PeerGone, SessionLost};
-use nacp::{
-    HandlerError, Job, JobContext, NApp, Payload, Reconnect, RequestError, SendError, Signal,
-    StreamEnd, Subscription,
-};
+use nacp::connection::Reconnect;
+use nacp::events::{StreamEnd, Subscription};
+use nacp::jobs::Signal;
+use nacp::{HandlerError, Job, JobContext, NApp, Payload, RequestError, SendError};
 use nacp_test_support::faults::{Faults, Flow};
 use nacp_test_support::wire::Wire;
 use tokio::sync::mpsc;

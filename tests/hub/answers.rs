@@ -1,6 +1,9 @@
 //! Every answer is true, and nobody is left without a handle (specification, 16.6.9 and 16.6.10).
 
-use nacp::{Allowed, AppId, JobStage, Signal};
+use nacp::AppId;
+use nacp::auth::Allowed;
+use nacp::hub::JobStage;
+use nacp::jobs::Signal;
 
 use crate::cluster::{Cluster, Outcome, join, pass, secs, submit, within};
 
@@ -108,7 +111,7 @@ async fn apps_without_a_credential_evict_the_oldest_result(cluster: &mut Cluster
     pass(1).await;
     let page = cluster
         .app("hub")
-        .job_history("hub", &nacp::JobQuery::default())
+        .job_history("hub", &nacp::hub::JobQuery::default())
         .await?;
     let keys: Vec<_> = page.jobs.into_iter().filter_map(|job| job.key).collect();
     assert_eq!(keys, ["new", "third"]);

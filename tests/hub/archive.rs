@@ -1,6 +1,8 @@
 //! Finished jobs of which a hub keeps only stubs in memory.
 
-use nacp::{BulkAction, JobQuery, JobSelection, JobStage, NApp, Signal};
+use nacp::NApp;
+use nacp::hub::{BulkAction, JobQuery, JobSelection, JobStage};
+use nacp::jobs::Signal;
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, send, submit, waits, within};
 use crate::database::Mode;

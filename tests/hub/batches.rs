@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use nacp::{
-    Allowed, AppId, BulkAction, JobOptions, JobQuery, JobResult, JobSelection, JobStage, NApp,
-    Payload, RequestError, SubmitReport,
+use nacp::auth::Allowed;
+use nacp::hub::{
+    BulkAction, JobOptions, JobQuery, JobResult, JobSelection, JobStage, SubmitReport,
 };
+use nacp::{AppId, NApp, Payload, RequestError};
 use serde_json::json;
 
 use crate::cluster::{Cluster, Outcome, join, kind, pass, result, within};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use nacp::{AttemptEnd, JobStage};
+use nacp::hub::{AttemptEnd, JobStage};
 
 use crate::cluster::{Cluster, Outcome, join, kind, pass, result, secs, submit, waits, within};
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use nacp::{AttemptEnd, Interrupted, JobStage, Payload, Signal};
+use nacp::Payload;
+use nacp::hub::{AttemptEnd, JobStage};
+use nacp::jobs::{Interrupted, Signal};
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, send, submit, waits, within};
 

@@ -16,7 +16,8 @@ use std::fs::{self, File};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use nacp::{JobQuery, JobRecord, NApp, RequestError};
+use nacp::hub::{JobQuery, JobRecord};
+use nacp::{NApp, RequestError};
 use nacp_test_support::chaos::History;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};

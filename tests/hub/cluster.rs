@@ -5,10 +5,10 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::{
-    Allowed, AttemptEnd, Builder, BulkAction, Grants, HandlerError, HubConfig, Job, JobContext,
-    JobOptions, JobQuery, JobRecord, JobSelection, NApp, Reconnect, RequestError,
-};
+use nacp::auth::{Allowed, Grants};
+use nacp::connection::Reconnect;
+use nacp::hub::{AttemptEnd, BulkAction, HubConfig, JobOptions, JobQuery, JobRecord, JobSelection};
+use nacp::{Builder, HandlerError, Job, JobContext, NApp, RequestError};
 use nacp_test_support::network::{Interface, Network};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};

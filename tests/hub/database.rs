@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use nacp::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
+use nacp::store::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Default, PartialEq)]

@@ -1,8 +1,8 @@
 //! Jobs that wait for a batch, and what a batch remembers of its lost outcomes (specification, 16.8.9 and 16.8.10).
 
-use nacp::{
-    Allowed, AppId, BulkAction, Grants, JobOptions, JobQuery, JobSelection, JobStage, NApp,
-};
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::{BulkAction, JobOptions, JobQuery, JobSelection, JobStage};
+use nacp::{AppId, NApp};
 
 use crate::cluster::{Cluster, Outcome, add, apply_to_all, join, kind, pass, secs};
 

@@ -1,6 +1,9 @@
 //! A hub's own app as a caller.
 
-use nacp::{Allowed, Grants, JobStage, JobState, Payload, RequestError, Signal, Undelivered};
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::JobStage;
+use nacp::jobs::{JobState, Signal};
+use nacp::{Payload, RequestError, Undelivered};
 
 use crate::cluster::{Cluster, Outcome, join, result, send, submit, waits, within};
 use crate::database::Mode;

@@ -7,10 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use flate2::read::GzDecoder;
-use nacp::{
-    Allowed, AttemptEnd, BulkAction, Grants, Headers, HubJob, HubSchedule, HubStorage as _,
-    JobOptions, JobQuery, JobSelection, JobStage, JobStorage, JobStore, NApp, Recurrence, Signal,
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::{
+    AttemptEnd, BulkAction, HubJob, HubSchedule, JobOptions, JobQuery, JobSelection, JobStage,
+    Recurrence,
 };
+use nacp::jobs::Signal;
+use nacp::store::{HubStorage as _, JobStorage, JobStore};
+use nacp::{Headers, NApp};
 use tempfile::TempDir;
 
 use crate::archive::archive;
@@ -221,7 +225,7 @@ fn configure(cluster: &mut Cluster) {
     cluster.config.jobs[0].retry_delay = secs(100);
 }
 
-async fn fill(storage: impl JobStorage, entries: nacp::Entries) {
+async fn fill(storage: impl JobStorage, entries: nacp::store::Entries) {
     let changes = entries.into_iter().map(|(key, value)| (key, Some(value)));
     storage.write(changes.collect()).await.unwrap();
 }
@@ -276,7 +280,7 @@ async fn check_plans(cluster: &mut Cluster, path: &Path) -> Outcome {
     Ok(())
 }
 
-async fn open(cluster: &mut Cluster, path: &Path) -> Result<NApp, nacp::OpenError> {
+async fn open(cluster: &mut Cluster, path: &Path) -> Result<NApp, nacp::store::OpenError> {
     let entries = JobStore::open(path)?.load().await.unwrap();
     fill(cluster.database.open(), entries).await;
     Ok(cluster.start().await)

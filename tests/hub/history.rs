@@ -1,6 +1,6 @@
 //! Retention, listings, logs and queue figures.
 
-use nacp::{JobQuery, JobStage};
+use nacp::hub::{JobQuery, JobStage};
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, secs, submit};
 

@@ -1,7 +1,8 @@
 //! `Builder::inspect_hub_store` refuses what a start would, and disturbs no hub.
 
-use nacp::hub::StoreFormat;
-use nacp::{HubConfig, HubStorage, JobOptions, JobStorage as _, NApp, StartError};
+use nacp::hub::{HubConfig, JobOptions, StoreFormat};
+use nacp::store::{HubStorage, JobStorage as _};
+use nacp::{NApp, StartError};
 
 use crate::cluster::{Cluster, Outcome, add};
 use crate::loading::{change, record_key, set};
@@ -67,7 +68,7 @@ async fn an_inspection_refuses_a_store_with_the_error_of_a_start() -> Outcome {
 async fn an_inspection_of_postgres_leaves_the_active_hub_alone() -> Outcome {
     let server = nacp_test_support::postgres::Server::new().await;
     let url = server.url();
-    let connect = async || nacp::PostgresStore::connect(&url).await.unwrap();
+    let connect = async || nacp::store::PostgresStore::connect(&url).await.unwrap();
     assert_eq!(inspect(connect().await).await?, None);
     let hub = NApp::builder("hub").hub(connect().await, HubConfig::new(["work"]));
     let hub = hub.start().await?;

@@ -1,6 +1,8 @@
 //! Faults of the store, a worker or a caller that must not spread to other jobs.
 
-use nacp::{Allowed, AppId, AttemptEnd, JobAccess, Payload, Rights, Wish};
+use nacp::auth::{Allowed, JobAccess, Rights, Wish};
+use nacp::hub::AttemptEnd;
+use nacp::{AppId, Payload};
 
 use crate::cluster::{Cluster, Outcome, join, kind, pass, result, secs, submit, within};
 use crate::database::Mode;

@@ -1,6 +1,9 @@
 //! Workers that are lost, return, or drain.
 
-use nacp::{Allowed, AttemptEnd, Grants, Interrupted, JobStage, Undelivered};
+use nacp::Undelivered;
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::{AttemptEnd, JobStage};
+use nacp::jobs::Interrupted;
 
 use crate::cluster::{Cluster, Outcome, kind, pass, result, secs, waits, within};
 

@@ -1,6 +1,9 @@
 //! Refusals and permissions.
 
-use nacp::{Allowed, Grants, Job, JobQuery, NApp, Signal};
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::JobQuery;
+use nacp::jobs::Signal;
+use nacp::{Job, NApp};
 
 use crate::cluster::{Attempt, Cluster, Outcome, join, pass, result, send, submit, within};
 
@@ -214,7 +217,7 @@ async fn a_hub_beyond_loopback_must_say_who_may_work() -> Outcome {
     Cluster::test(false, async |cluster| {
         let builder = NApp::builder("hub")
             .listen("0.0.0.0:0")
-            .policy(nacp::Allowlist::new([]));
+            .policy(nacp::auth::Allowlist::new([]));
         let started = builder
             .hub(cluster.database.open(), cluster.config.clone())
             .start()

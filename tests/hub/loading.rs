@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use ciborium::Value;
-use nacp::JobStorage as _;
+use nacp::store::JobStorage as _;
 
 use crate::cluster::{Cluster, Outcome};
 
@@ -16,7 +16,7 @@ pub(crate) fn set(entry: &mut Value, field: &str, value: impl Into<Value>) {
     *old = value.into();
 }
 
-pub(crate) fn change(key: Vec<u8>, entry: &Value) -> nacp::Change {
+pub(crate) fn change(key: Vec<u8>, entry: &Value) -> nacp::store::Change {
     let mut bytes = Vec::new();
     ciborium::into_writer(entry, &mut bytes).unwrap();
     (key, Some(bytes))

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use nacp::{JobStage, NApp, Signal, StartError};
+use nacp::hub::JobStage;
+use nacp::jobs::Signal;
+use nacp::{NApp, StartError};
 
 use crate::cluster::{Cluster, Outcome, join, pass, submit, waits, within};
 use crate::database::Mode;

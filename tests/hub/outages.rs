@@ -1,6 +1,6 @@
 //! The hub, its store or its gateway is unavailable.
 
-use nacp::{AttemptEnd, BulkAction, JobQuery, JobSelection, JobStage};
+use nacp::hub::{AttemptEnd, BulkAction, JobQuery, JobSelection, JobStage};
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, secs, send, waits, within};
 use crate::database::Mode;
@@ -242,13 +242,13 @@ async fn a_standby_replaces_a_silent_hub_at_the_gateway() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn a_terminated_hub_releases_its_store_while_a_handle_remains() -> Outcome {
     let folder = tempfile::tempdir()?;
-    let open = || nacp::JobStore::open(folder.path().join("jobs.redb"));
+    let open = || nacp::store::JobStore::open(folder.path().join("jobs.redb"));
     let hub = nacp::NApp::builder("hub")
-        .hub(open()?, nacp::HubConfig::new(["work"]))
+        .hub(open()?, nacp::hub::HubConfig::new(["work"]))
         .start()
         .await?;
     hub.enqueue("hub", "work", "k", "k").await?;
-    assert_eq!(open().unwrap_err().kind, nacp::OpenErrorKind::Locked);
+    assert_eq!(open().unwrap_err().kind, nacp::store::OpenErrorKind::Locked);
     hub.terminate().await;
     open()?;
     Ok(())

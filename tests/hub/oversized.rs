@@ -1,6 +1,8 @@
 //! An abort frees a hub whose store cannot take one job's argument, checkpoint or result.
 
-use nacp::{JobStage, NApp, Signal};
+use nacp::NApp;
+use nacp::hub::JobStage;
+use nacp::jobs::Signal;
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, send, submit, waits, within};
 use crate::database::Mode;

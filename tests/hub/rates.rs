@@ -1,6 +1,7 @@
 //! Rates of starts (specification, 16.7.10).
 
-use nacp::{JobOptions, NApp};
+use nacp::NApp;
+use nacp::hub::JobOptions;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Outcome, add, pass, secs};
@@ -105,7 +106,7 @@ async fn a_reloaded_rate_applies_to_the_jobs_that_wait() -> Outcome {
         start(cluster, &["a1", "a2", "a3"]).await;
         let _first = cluster.attempt(1).await;
         pass(10).await;
-        cluster.config.jobs[0].rate_per_key = Some(nacp::Rate::new(1, secs(30))?);
+        cluster.config.jobs[0].rate_per_key = Some(nacp::hub::Rate::new(1, secs(30))?);
         cluster.app("hub").reconfigure_hub(cluster.config.clone())?;
         cluster.no_attempt(19).await;
         let _second = cluster.attempt(2).await;
@@ -139,5 +140,5 @@ async fn a_slower_rate_counts_from_the_last_start() -> Outcome {
 #[test]
 fn a_period_at_the_limit_of_the_parser_is_refused() {
     let text = "1/18446744073709551615s 1000000000ns";
-    assert!(text.parse::<nacp::Rate>().is_err());
+    assert!(text.parse::<nacp::hub::Rate>().is_err());
 }

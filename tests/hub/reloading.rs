@@ -1,6 +1,7 @@
 //! Replacing the options of a running hub (specification, 16.7.11).
 
-use nacp::{HandlerError, HubConfigError, HubJob, HubSchedule, JobContext, Recurrence};
+use nacp::hub::{HubConfigError, HubJob, HubSchedule, Recurrence};
+use nacp::{HandlerError, JobContext};
 
 use crate::cluster::{Cluster, Outcome, kind, result, secs, submit, waits, within};
 

@@ -1,6 +1,7 @@
 //! Jobs that start out of their order of submission move in the store, which no app may notice.
 
-use nacp::{BulkAction, Headers, JobOptions, JobQuery, JobSelection, JobStage, NApp};
+use nacp::hub::{BulkAction, JobOptions, JobQuery, JobSelection, JobStage};
+use nacp::{Headers, NApp};
 
 use crate::cluster::{Attempt, Cluster, Outcome, join, pass, result, secs, within};
 use crate::database::Mode;

@@ -1,6 +1,7 @@
 //! Retries and timeouts, which need no caller.
 
-use nacp::{AttemptEnd, HandlerError, JobStage};
+use nacp::HandlerError;
+use nacp::hub::{AttemptEnd, JobStage};
 use nacp_test_support::logs::{capture, count_logged};
 
 use crate::cluster::{Cluster, Outcome, join, kind, pass, result, secs, waits, within};

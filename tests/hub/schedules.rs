@@ -2,9 +2,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use nacp::{
-    Allowed, AppId, HubSchedule, JobQuery, NApp, Payload, Recurrence, ScheduleInfo, StartError,
-};
+use nacp::auth::Allowed;
+use nacp::hub::{HubSchedule, JobQuery, Recurrence, ScheduleInfo};
+use nacp::{AppId, NApp, Payload, StartError};
 use nacp_test_support::logs::{assert_logged, capture};
 
 use crate::cluster::{Attempt, Cluster, Outcome, pass, secs};

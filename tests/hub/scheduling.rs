@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use nacp::{
-    Allowed, AppId, BulkAction, JobOptions, JobQuery, JobSelection, JobStage, NApp, RequestError,
-};
+use nacp::auth::Allowed;
+use nacp::hub::{BulkAction, JobOptions, JobQuery, JobSelection, JobStage};
+use nacp::{AppId, NApp, RequestError};
 
 use crate::cluster::{Attempt, Cluster, Outcome, kind, pass, result, secs, within};
 

@@ -1,9 +1,8 @@
 //! Slots that a worker's names share, and jobs that the apps of one prefix share.
 
-use nacp::{
-    Allowed, AppId, Builder, BulkAction, Grants, HandlerError, Job, JobContext, JobQuery,
-    JobSelection, JobStage, NApp,
-};
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::{BulkAction, JobQuery, JobSelection, JobStage};
+use nacp::{AppId, Builder, HandlerError, Job, JobContext, NApp};
 
 use crate::cluster::{Cluster, Outcome, pass, result, submit, within};
 

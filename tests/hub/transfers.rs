@@ -1,6 +1,7 @@
 //! Large values on slow links cost no lease, and `memory_max` bounds those that the hub holds.
 
-use nacp::{AttemptEnd, Job, NApp};
+use nacp::hub::AttemptEnd;
+use nacp::{Job, NApp};
 use tokio::time::Instant;
 
 use crate::cluster::{Attempt, Cluster, Outcome, join, pass, result, secs, submit, within};

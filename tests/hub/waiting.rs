@@ -1,6 +1,6 @@
 //! Why a job waits, and ending its delay (specification, 16.4.8 and 16.8.5).
 
-use nacp::{BulkAction, JobOptions};
+use nacp::hub::{BulkAction, JobOptions};
 
 use crate::cluster::{Cluster, Outcome, add, apply_to_all, pass, secs};
 

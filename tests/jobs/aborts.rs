@@ -2,7 +2,8 @@
 
 use std::pin::pin;
 
-use nacp::{Job, JobState, NApp, SendError, Undelivered};
+use nacp::jobs::JobState;
+use nacp::{Job, NApp, SendError, Undelivered};
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, secs, submit};

@@ -5,7 +5,8 @@ use std::convert::identity;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::{Builder, HandlerError, Job, JobContext, NApp, Reconnect, RequestError};
+use nacp::connection::Reconnect;
+use nacp::{Builder, HandlerError, Job, JobContext, NApp, RequestError};
 use nacp_test_support::network::{Interface, Network};
 use tokio_util::sync::CancellationToken;
 

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::{Change, Entries, JobStorage, Payload, StorageError};
+use nacp::Payload;
+use nacp::store::{Change, Entries, JobStorage, StorageError};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 

@@ -1,6 +1,7 @@
 //! Job handles from `run_any`, and calls that a restored job makes.
 
-use nacp::{AbilityContext, HandlerError, JobContext, JobState, Signal};
+use nacp::jobs::{JobState, Signal};
+use nacp::{AbilityContext, HandlerError, JobContext};
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, submit};
 use crate::work::{Work, work};

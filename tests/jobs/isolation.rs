@@ -1,6 +1,7 @@
 //! Invariant 12: one job or caller does not harm another.
 
-use nacp::{Allowed, Builder, Grants, HandlerError, JobContext, NApp, Payload};
+use nacp::auth::{Allowed, Grants};
+use nacp::{Builder, HandlerError, JobContext, NApp, Payload};
 use nacp_test_support::logs::{assert_logged, count_logged};
 use tokio::time::timeout;
 

@@ -1,6 +1,7 @@
 //! An abort frees a worker whose store cannot take one job's result or checkpoint.
 
-use nacp::{HandlerError, Job, JobContext, NApp, Signal};
+use nacp::jobs::Signal;
+use nacp::{HandlerError, Job, JobContext, NApp};
 
 use crate::cluster::{Cluster, Outcome, pass, result, secs, submit};
 use crate::work::work;

@@ -5,12 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use nacp::auth::Admission;
-use nacp::connection::MemoryTransport;
+use nacp::connection::{MemoryTransport, OverflowPolicy};
 use nacp::middleware::Incoming;
-use nacp::{
-    AbilityContext, Builder, HandlerError, JobContext, NApp, OverflowPolicy, RequestError,
-    Undelivered,
-};
+use nacp::{AbilityContext, Builder, HandlerError, JobContext, NApp, RequestError, Undelivered};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 

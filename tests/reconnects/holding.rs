@@ -7,8 +7,9 @@ mod terminating;
 
 use std::time::Duration;
 
+use nacp::connection::Reconnect;
 use nacp::jobs::JobState;
-use nacp::{Builder, NApp, Reconnect, RequestError, Undelivered};
+use nacp::{Builder, NApp, RequestError, Undelivered};
 use tokio::time::{Instant, sleep};
 
 use fixture::{PATHS, Path, Site, WorkClient, drain, results, secs, spawn};

@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use nacp::auth::{Applicant, Decision, Proof, Secrets};
+use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
 use nacp::transport::Options;
-use nacp::{
-    AppId, Applicant, Channel, Decision, Listener, NApp, Payload, Proof, Secrets, Stages, Target,
-    Transport, TransportError,
-};
+use nacp::{AppId, NApp, Payload};
 use tokio::time::{Instant, sleep};
 
 /// Connects every client in memory, as if from one address. The function adds what an HTTP server would.
@@ -243,7 +242,7 @@ async fn debug_output_and_errors_omit_the_query() {
 async fn refused_registers_cause_at_most_a_hundred_warnings_in_ten_seconds() {
     use nacp_test_support::logs;
     logs::capture();
-    let network = nacp::MemoryTransport::new();
+    let network = nacp::connection::MemoryTransport::new();
     let server = NApp::builder("server")
         .transport(network.clone())
         .listen("here");

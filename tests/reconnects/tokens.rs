@@ -8,12 +8,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use nacp::auth::{Admission, Applicant};
-use nacp::connection::MemoryTransport;
-use nacp::stream::{Receiver, Sender};
-use nacp::{
-    AbilityContext, Channel, HandlerError, JobContext, Listener, NApp, Stages, Target, Transport,
-    TransportError,
+use nacp::connection::{
+    Channel, Listener, MemoryTransport, Stages, Target, Transport, TransportError,
 };
+use nacp::stream::{Receiver, Sender};
+use nacp::{AbilityContext, HandlerError, JobContext, NApp};
 use tokio::time::{Instant, sleep, timeout};
 
 const LIFETIME: Duration = Duration::from_secs(1);

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use nacp::connection::MemoryTransport;
 use nacp::service::{Client, Watch};
 use nacp::stream::{Receiver, Sender, StreamError, watched};
-use nacp::{HandlerError, JobContext, MemoryTransport, NApp};
+use nacp::{HandlerError, JobContext, NApp};
 use nacp_test_support::alarm::check_record;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use nacp::connection::{Channel, Listener, Transport, TransportError};
-use nacp::{Builder, Cause, Connect, LinkState, NApp, Reconnect, Stages, Target};
+use nacp::connection::{Channel, Listener, Reconnect, Stages, Target, Transport, TransportError};
+use nacp::monitor::{Cause, LinkState};
+use nacp::{Builder, Connect, NApp};
 use nacp_test_support::network::Interface;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};

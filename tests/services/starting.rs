@@ -28,7 +28,7 @@ const _: fn() = || {
         Receiver<u32>,
         ByteWriter,
         nacp::Job,
-        nacp::Subscription,
+        nacp::events::Subscription,
     )>();
 };
 

@@ -4,11 +4,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use nacp::auth::Admission;
+use nacp::auth::{Admission, Wish};
 use nacp::middleware::Incoming;
 use nacp::service::{Client, Watch};
 use nacp::stream::{StreamError, watched};
-use nacp::{AppId, CallError, HandlerError, Handlers, JobContext, RequestError, Undelivered, Wish};
+use nacp::{AppId, CallError, HandlerError, Handlers, JobContext, RequestError, Undelivered};
 use nacp_link::Reason;
 use serde::Serialize;
 use serde_json::json;

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use nacp::RequestError;
+use nacp::auth::{Allowed, Grants};
+use nacp::jobs::{Interrupted, JobState};
 use nacp::stream::StreamError;
-use nacp::{Allowed, Grants, Interrupted, JobState, RequestError};
 
 use crate::support::{Apps, drain, source, unless_blocked};
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use nacp::jobs::Interrupted;
 use nacp::stream::{Receiver, Sender, StreamError};
-use nacp::{HandlerError, Interrupted, JobContext, RequestError, SendError, Undelivered};
+use nacp::{HandlerError, JobContext, RequestError, SendError, Undelivered};
 
 use crate::support::{Apps, Done, drain, node, source, unless_blocked};
 

@@ -57,7 +57,7 @@ async fn unread_streams_leave_memory_for_one_that_is_read() {
         ctx: JobContext,
         (): (),
         _input: Receiver<Bytes>,
-    ) -> Result<(), nacp::Interrupted> {
+    ) -> Result<(), nacp::jobs::Interrupted> {
         Err(ctx.interrupted().await)
     }
     let apps = Apps::with(|app| {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use nacp::NApp;
+use nacp::connection::Channel;
 use nacp::transport::Options;
-use nacp::{Channel, NApp};
 use tokio::io::{
     AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
 };

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use nacp::connection::Channel;
+use nacp::monitor::RequestKind;
 use nacp::proto::{Body, Outcome, Response};
 use nacp::stream::Receiver;
 use nacp::transport::Options;
-use nacp::{Channel, HandlerError, JobContext, NApp, Payload, RequestKind};
+use nacp::{HandlerError, JobContext, NApp, Payload};
 use nacp_test_support::hand::{Hand, request, response_to};
 
 use crate::support::{Apps, Done, count, drain};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use nacp::{Builder, NApp, OverflowPolicy};
+use nacp::connection::OverflowPolicy;
+use nacp::{Builder, NApp};
 
 use crate::support::{Apps, drain, node, source};
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::{FutureExt as _, SinkExt};
-use nacp::Interrupted;
+use nacp::jobs::Interrupted;
 use nacp::stream::StreamError;
 use tokio::io::AsyncWriteExt as _;
 

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
+use nacp::connection::Reconnect;
 use nacp::stream::{Receiver, Sender, StreamError};
-use nacp::{Builder, Job, JobContext, NApp, Reconnect};
+use nacp::{Builder, Job, JobContext, NApp};
 use nacp_test_support::network::{Interface, Network};
 use serde::de::DeserializeOwned;
 use tokio::sync::{Mutex, mpsc, oneshot};

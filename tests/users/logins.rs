@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
 use nacp::auth::{Allowed, Grants};
+use nacp::events::StreamEnd;
 use nacp::service::{Client, Watch};
-use nacp::{CallError, StreamEnd, Undelivered};
+use nacp::{CallError, Undelivered};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -352,7 +353,10 @@ async fn a_login_does_not_revive_a_credential_that_a_later_connect_has_replaced(
         .app
         .connect("server@server")
         .auth(nacp::Payload::new("bob").unwrap());
-    as_bob.reconnect(nacp::Reconnect::OFF).await.unwrap();
+    as_bob
+        .reconnect(nacp::connection::Reconnect::OFF)
+        .await
+        .unwrap();
     page.log_in("ann");
     assert_eq!(
         post(&page, "bob's").await.unwrap(),

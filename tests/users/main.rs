@@ -12,10 +12,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nacp::auth::{Admission, Applicant};
+use nacp::jobs::Signal;
 use nacp::stream::{Receiver, Sender, watched};
-use nacp::{
-    AbilityContext, AppId, Builder, HandlerError, Job, JobContext, NApp, RequestError, Signal,
-};
+use nacp::{AbilityContext, AppId, Builder, HandlerError, Job, JobContext, NApp, RequestError};
 use nacp_test_support::network::{Interface, Network};
 use tokio::sync::watch;
 

@@ -172,7 +172,7 @@ async fn first_stream_id(site: &Site, app: &NApp) -> u64 {
     let prober = site.app("prober").start().await.unwrap();
     let target = format!("{0}@{0}", app.app_id());
     let connect = prober.connect(target).on_stage(move |stage| {
-        if let nacp::ConnectStage::Answered {
+        if let nacp::connection::ConnectStage::Answered {
             answer: Ok(info), ..
         } = stage
         {

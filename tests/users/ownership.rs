@@ -1,7 +1,7 @@
 //! Whose jobs, keys and limits they are (specification, 20.1 and 20.2).
 
-use nacp::JobStore;
 use nacp::auth::{Allowed, Grants};
+use nacp::store::JobStore;
 
 use super::*;
 
@@ -156,7 +156,7 @@ async fn revising_the_policy_keeps_a_links_user() {
     let site = Site::default();
     let server = site
         .server()
-        .policy(|_: &Applicant| nacp::Decision::Admit)
+        .policy(|_: &Applicant| nacp::auth::Decision::Admit)
         .start()
         .await
         .unwrap();
@@ -211,7 +211,7 @@ async fn a_user_that_has_taken_an_id_loses_it_when_the_server_dials_that_app() {
         settle().await;
         let is_online = |it: &NApp| {
             it.link(&id("server"))
-                .is_some_and(|link| link.state == nacp::LinkState::Online)
+                .is_some_and(|link| link.state == nacp::monitor::LinkState::Online)
         };
         assert_eq!([is_online(&real), is_online(&bob)], [true, false]);
     }

@@ -1,7 +1,9 @@
 //! What needs an explicit right, and the settings under which isolation is refused (specification, 20.1.1 and 20.2).
 
+use nacp::StartError;
 use nacp::auth::{Allowed, Grants, IsolationError};
-use nacp::{HubConfig, JobStore, StartError};
+use nacp::hub::HubConfig;
+use nacp::store::JobStore;
 use nacp_test_support::logs;
 use serde::de::IgnoredAny;
 

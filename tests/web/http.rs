@@ -12,7 +12,8 @@ use std::net::SocketAddr;
 
 use axum::Router;
 use nacp::auth::{Admission, Applicant};
-use nacp::{Builder, NApp, RequestHeaders};
+use nacp::connection::RequestHeaders;
+use nacp::{Builder, NApp};
 use nacp_test_deployed::{Order, Shop as _, ShopClient, Store};
 use nacp_test_support::deadline::within;
 use serde_json::{Value, json};

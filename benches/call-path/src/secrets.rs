@@ -3,7 +3,8 @@
 use std::hint::black_box;
 
 use async_trait::async_trait;
-use nacp::{AppId, Applicant, Decision, NApp, Payload, RegisterPolicy, Secrets};
+use nacp::auth::{Applicant, Decision, RegisterPolicy, Secrets};
+use nacp::{AppId, NApp, Payload};
 
 use crate::Error;
 

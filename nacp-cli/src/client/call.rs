@@ -8,8 +8,9 @@ mod reminder;
 
 use std::time::Instant;
 
+use nacp::Payload;
+use nacp::hub::JobOptions;
 use nacp::proto::{AppId, Form};
-use nacp::{JobOptions, Payload};
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};
@@ -383,7 +384,7 @@ fn explain_missing_argument(name: &str, failure: &mut Failure) {
 /// Whether the name is that of an ability and of no job.
 fn is_declared_ability(session: &Session, peer: &AppId, name: &str) -> bool {
     session.node.link(peer).is_some_and(|link| {
-        let has = |entries: &[nacp::Entry]| entries.iter().any(|entry| entry.name == name);
+        let has = |entries: &[nacp::monitor::Entry]| entries.iter().any(|entry| entry.name == name);
         has(&link.decl.abilities) && !has(&link.decl.events)
     })
 }
@@ -391,7 +392,7 @@ fn is_declared_ability(session: &Session, peer: &AppId, name: &str) -> bool {
 /// Whether the name is that of a job and of no ability.
 fn is_declared_job(session: &Session, peer: &AppId, name: &str) -> bool {
     session.node.link(peer).is_some_and(|link| {
-        let has = |entries: &[nacp::Entry]| entries.iter().any(|entry| entry.name == name);
+        let has = |entries: &[nacp::monitor::Entry]| entries.iter().any(|entry| entry.name == name);
         has(&link.decl.events) && !has(&link.decl.abilities)
     })
 }

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, io};
 
+use nacp::connection::{Proxy, ProxyError};
 use nacp::net::text;
 use nacp::proto::AppId;
-use nacp::{Proxy, ProxyError};
 use serde::{Deserialize, Deserializer, de};
 
 use crate::client::target::Target;

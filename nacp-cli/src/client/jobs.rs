@@ -13,7 +13,9 @@ pub(crate) mod waiting;
 
 use std::time::Duration;
 
-use nacp::{AppId, JobInfo, JobRecord, JobStage, JobState};
+use nacp::AppId;
+use nacp::hub::{JobRecord, JobStage};
+use nacp::jobs::{JobInfo, JobState};
 use serde::Serialize;
 use tokio::time::Instant;
 

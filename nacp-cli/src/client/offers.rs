@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
+use nacp::monitor::{Decl, Entry};
 use nacp::proto::AppId;
-use nacp::{Decl, Entry};
 use serde::Serialize;
 use serde_json::Value;
 

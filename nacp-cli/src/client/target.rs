@@ -2,7 +2,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-use nacp::TransportError;
+use nacp::connection::TransportError;
 use nacp::net::{Scheme, SocketUrl};
 use nacp::proto::{AppId, AppIdError};
 use nacp::transport::{Address, AddressError};
@@ -93,13 +93,15 @@ impl fmt::Display for Place {
         match self {
             Self::Tcp(address) => address.fmt(f),
             Self::Tls(address) => write!(f, "tls://{address}"),
-            Self::Web(_) => f.write_str(&escaped(nacp::Target::from(self).redacted().address())),
+            Self::Web(_) => f.write_str(&escaped(
+                nacp::connection::Target::from(self).redacted().address(),
+            )),
             Self::Unix(path) => write!(f, "unix:{}", escaped(path)),
         }
     }
 }
 
-impl From<&Place> for nacp::Target {
+impl From<&Place> for nacp::connection::Target {
     fn from(place: &Place) -> Self {
         Self::at(match place {
             Place::Tcp(address) => address.to_string(),
@@ -150,10 +152,10 @@ impl FromStr for Target {
             return Err(TargetError::Database);
         }
         let text = text.strip_prefix("*@").unwrap_or(text);
-        let target = match text.parse::<nacp::Target>() {
+        let target = match text.parse::<nacp::connection::Target>() {
             Ok(target) => target,
-            Err(nacp::TargetError::App(error)) => return Err(error.into()),
-            Err(nacp::TargetError::NoAddress) => return Err(AddressError::Empty.into()),
+            Err(nacp::connection::TargetError::App(error)) => return Err(error.into()),
+            Err(nacp::connection::TargetError::NoAddress) => return Err(AddressError::Empty.into()),
             Err(error) => return Err(TargetError::Other(error.to_string())),
         };
         let read = |text: &str| Place::read(text, str::parse);
@@ -207,10 +209,10 @@ impl Target {
     }
 
     /// Returns the library's target for `app` at these addresses.
-    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::Target {
-        let mut target = nacp::Target::from(&self.address);
+    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::connection::Target {
+        let mut target = nacp::connection::Target::from(&self.address);
         for place in &self.fallbacks {
-            target = target.or(nacp::Target::from(place).address());
+            target = target.or(nacp::connection::Target::from(place).address());
         }
         match app {
             Some(app) => target.expect(app.clone()),

@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use nacp::Tls;
+use nacp::connection::Tls;
 use nacp::proto::AppId;
 use serde::Deserialize;
 

@@ -1,6 +1,7 @@
 //! Validates an argument against the JSON Schema that its handler declares.
 
-use nacp::{Entry, Payload};
+use nacp::Payload;
+use nacp::monitor::Entry;
 use serde_json::Value;
 
 use super::offers::{read, shape};

@@ -1,7 +1,7 @@
 //! Deletes finished jobs.
 
 use clap::Args;
-use nacp::BulkAction;
+use nacp::hub::BulkAction;
 
 use crate::client::jobs::selection::{self, SelectionArgs};
 use crate::error::failure::Stop;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use nacp::OverflowPolicy;
+use nacp::connection::OverflowPolicy;
 use nacp::transport::deadline::timeout;
 use tokio::sync::watch;
 

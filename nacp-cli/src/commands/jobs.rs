@@ -7,7 +7,9 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::Args;
-use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage};
+use nacp::AppId;
+use nacp::hub::{JobQuery, JobRecord, JobStage};
+use nacp::jobs::JobInfo;
 use serde::Serialize;
 use tokio::time::Instant;
 

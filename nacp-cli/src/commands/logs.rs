@@ -3,7 +3,7 @@
 mod follow;
 
 use clap::Args;
-use nacp::JobStage;
+use nacp::hub::JobStage;
 
 use crate::client::jobs::lookup::{JobArgs, with_job};
 use crate::error::failure::Stop;

@@ -1,8 +1,8 @@
 //! Lists an app's handlers, or a gateway's apps.
 
 use clap::Args;
+use nacp::monitor::{Decl, Entry, Member};
 use nacp::proto::AppId;
-use nacp::{Decl, Entry, Member};
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};

@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use nacp::{BatchInfo, QueueInfo, WorkerInfo};
+use nacp::hub::{BatchInfo, QueueInfo, WorkerInfo};
 use serde::Serialize;
 
 use crate::client::dial::Plan;

@@ -3,7 +3,8 @@
 use std::io;
 
 use clap::Args;
-use nacp::{JobQuery, JobResult, JobStage, Payload};
+use nacp::Payload;
+use nacp::hub::{JobQuery, JobResult, JobStage};
 use serde::Serialize;
 
 use crate::client::dial::Plan;

@@ -1,7 +1,7 @@
 //! Queues failed or aborted jobs again.
 
 use clap::Args;
-use nacp::{BulkAction, JobStage};
+use nacp::hub::{BulkAction, JobStage};
 use serde::Serialize;
 
 use crate::client::jobs::lookup::with_job;

@@ -17,8 +17,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use nacp::NApp;
+use nacp::auth::{Allowed, Certificates, Grants};
+use nacp::monitor::{Cause, LinkChange, LinkWatch};
 use nacp::proto::AppId;
-use nacp::{Allowed, Cause, Certificates, Grants, LinkChange, LinkWatch, NApp};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::client::target::Place;

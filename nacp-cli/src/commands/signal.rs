@@ -1,7 +1,7 @@
 //! Sends input to a job.
 
 use clap::Args;
-use nacp::Signal;
+use nacp::jobs::Signal;
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};

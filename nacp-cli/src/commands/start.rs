@@ -1,7 +1,7 @@
 //! Ends the delays of jobs, or runs a schedule once.
 
 use clap::Args;
-use nacp::BulkAction;
+use nacp::hub::BulkAction;
 use serde::Serialize;
 
 use crate::client::dial::Plan;

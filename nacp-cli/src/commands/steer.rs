@@ -1,7 +1,8 @@
 //! `pause`, `resume` and `abort`.
 
 use clap::Args;
-use nacp::{BulkAction, Signal};
+use nacp::hub::BulkAction;
+use nacp::jobs::Signal;
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};

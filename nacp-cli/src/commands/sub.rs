@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use clap::Args;
 use futures_util::future::try_join_all;
+use nacp::Undelivered;
+use nacp::events::{Notification, StreamEnd, SubscribeError};
+use nacp::monitor::LinkState;
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
-use nacp::{LinkState, Notification, StreamEnd, SubscribeError, Undelivered};
 use serde::Serialize;
 use tokio::time::Instant;
 

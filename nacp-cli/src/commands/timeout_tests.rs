@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use anstream::ColorChoice;
 use clap::{Args as _, FromArgMatches as _};
+use nacp::auth::{Applicant, Decision};
+use nacp::monitor::Decl;
 use nacp::proto::{
     AppId, Body, ChunkSize, Chunker, Decoded, FrameDecoder, Message, MessageId, MsgId, PeerInfo,
     ReassemblyLimits, Response,
 };
-use nacp::{Applicant, Decision, Decl, HandlerError, JobContext, NApp, Payload};
+use nacp::{HandlerError, JobContext, NApp, Payload};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep};

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use clap::Args;
 use nacp::link::Cause;
-use nacp::{LinkChange, LinkState};
+use nacp::monitor::{LinkChange, LinkState};
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};

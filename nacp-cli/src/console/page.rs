@@ -8,9 +8,9 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use nacp::connection::{Channel, Sockets, Transport as _, TransportError};
 use nacp::transport::Options;
 use nacp::websocket::{WebSocket, is_same_origin, respond};
-use nacp::{Channel, Sockets, Transport as _, TransportError};
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 use uuid::Uuid;
@@ -25,7 +25,7 @@ use crate::service::http::{Answer, refused, told};
 #[derive(Debug)]
 pub(crate) struct Page {
     plan: Plan,
-    target: nacp::Target,
+    target: nacp::connection::Target,
     sockets: Sockets,
     /// The number of failed attempts, which selects the next address.
     failures: Arc<AtomicUsize>,

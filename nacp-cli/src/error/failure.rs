@@ -1,7 +1,8 @@
 use std::io;
 use std::ops::{Deref, DerefMut};
 
-use nacp::{StartError, TransportError};
+use nacp::StartError;
+use nacp::connection::TransportError;
 use serde::Serialize;
 
 use crate::error::exit::Exit;

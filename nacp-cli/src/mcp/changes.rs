@@ -24,7 +24,7 @@ pub(super) fn watch(node: &NApp, apps: watch::Receiver<Apps>) -> watch::Receiver
         // A restart can change schemas without changing the names that membership lists.
         let reconnected = async {
             while let Some(change) = links.next().await {
-                if change.state == nacp::LinkState::Online {
+                if change.state == nacp::monitor::LinkState::Online {
                     mark_if_target(change.app);
                 }
             }

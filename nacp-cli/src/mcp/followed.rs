@@ -2,7 +2,8 @@
 
 use std::time::SystemTime;
 
-use nacp::{Job, JobState, Payload, RequestError, SendError, Undelivered};
+use nacp::jobs::JobState;
+use nacp::{Job, Payload, RequestError, SendError, Undelivered};
 use rmcp::model::{CallToolResult, DetailedTask, JsonObject, Task, TaskPayload, TaskStatus};
 use thiserror::Error;
 use tokio::sync::watch;

@@ -1,6 +1,7 @@
 //! Collects a job's partial results for the tool's result. The items of an output stream arrive in the same form.
 
-use nacp::{JobItem, Payload};
+use nacp::Payload;
+use nacp::jobs::JobItem;
 use rmcp::model::{CallToolResult, ContentBlock};
 
 use super::tools::result;

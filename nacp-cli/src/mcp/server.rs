@@ -3,9 +3,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use nacp::monitor::Decl;
 use nacp::proto::Form;
 use nacp::transport::deadline::timeout;
-use nacp::{AppId, Decl, Job, NApp, Payload, RequestError};
+use nacp::{AppId, Job, NApp, Payload, RequestError};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, CancelTaskParams, CreateTaskResult,
     ErrorData, GetTaskParams, GetTaskResult, Implementation, ListToolsResult,

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
+use nacp::hub::HubConfig;
 use nacp::transport::deadline::timeout;
-use nacp::{AppId, HubConfig, NApp, Payload};
+use nacp::{AppId, NApp, Payload};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 

@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use nacp::Payload;
+use nacp::monitor::Entry;
 use nacp::proto::AppId;
-use nacp::{Entry, Payload};
 use rmcp::model::{CallToolResult, ContentBlock, JsonObject, Tool};
 use serde_json::Value;
 

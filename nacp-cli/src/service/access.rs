@@ -3,11 +3,12 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use async_trait::async_trait;
-use nacp::proto::Text;
-use nacp::{
-    AppId, Applicant, Certificates, Decision, JobAccess, JobAction, RegisterPolicy, Rights,
-    Secrets, Users, Wish,
+use nacp::AppId;
+use nacp::auth::{
+    Applicant, Certificates, Decision, JobAccess, JobAction, RegisterPolicy, Rights, Secrets,
+    Users, Wish,
 };
+use nacp::proto::Text;
 
 use super::apps::Apps;
 use super::config::Config;

@@ -8,7 +8,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use humantime::format_rfc3339_millis;
 use metrics::{Gauge, describe_gauge, gauge};
-use nacp::{AppId, JobStore};
+use nacp::AppId;
+use nacp::store::JobStore;
 use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nacp::AppId;
+use nacp::connection::{OverflowPolicy, Tls};
 use nacp::net::{IpRange, text};
 use nacp::transport::Address;
-use nacp::{AppId, OverflowPolicy, Tls};
 use serde::Deserialize;
 
 use super::addresses::is_local;

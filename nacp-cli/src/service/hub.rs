@@ -6,7 +6,7 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nacp::{HubConfig, HubJob, HubSchedule, Rate};
+use nacp::hub::{HubConfig, HubJob, HubSchedule, Rate};
 use serde::{Deserialize, Serialize};
 
 use super::backup::{Backups, DEFAULT_INTERVAL};

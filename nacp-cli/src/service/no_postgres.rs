@@ -4,8 +4,8 @@
     reason = "the signatures are those of `postgres`"
 )]
 
-use nacp::hub::StoreFormat;
-use nacp::{Builder, HubConfig, NApp};
+use nacp::hub::{HubConfig, StoreFormat};
+use nacp::{Builder, NApp};
 use tokio::sync::watch;
 
 use crate::error::failure::Failure;

@@ -3,8 +3,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use nacp::hub::StoreFormat;
-use nacp::{Builder, ConnectStoreErrorKind, HubConfig, HubStorage as _, NApp, PostgresStore};
+use nacp::hub::{HubConfig, StoreFormat};
+use nacp::store::{ConnectStoreErrorKind, HubStorage as _, PostgresStore};
+use nacp::{Builder, NApp};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -6,7 +6,8 @@ use std::time::SystemTime;
 
 use jiff::Timestamp;
 use jiff::tz::Offset;
-use nacp::{HubSchedule, JobOptions, Payload, Recurrence};
+use nacp::Payload;
+use nacp::hub::{HubSchedule, JobOptions, Recurrence};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use toml::Spanned;
 

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use nacp::hub::StoreFormat;
-use nacp::{Builder, HubConfig, JobStore, NApp, OpenErrorKind};
+use nacp::hub::{HubConfig, StoreFormat};
+use nacp::store::{JobStore, OpenErrorKind};
+use nacp::{Builder, NApp};
 use serde::Deserialize;
 use tokio::sync::watch;
 

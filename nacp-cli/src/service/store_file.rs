@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use nacp::JobStore;
+use nacp::store::JobStore;
 
 use crate::error::failure::Failure;
 use crate::error::password::is_connection_string;

@@ -4,9 +4,11 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use hyper::Uri;
+use nacp::AppId;
+use nacp::connection::OverflowPolicy;
+use nacp::hub::Rate;
 use nacp::net::IpRange;
 use nacp::transport::Address;
-use nacp::{AppId, OverflowPolicy, Rate};
 use serde::{Deserialize, Deserializer, de};
 
 use crate::client::target::{Place, address_to_listen_on};

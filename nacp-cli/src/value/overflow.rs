@@ -1,6 +1,6 @@
 //! The names of the overflow policies.
 
-use nacp::OverflowPolicy;
+use nacp::connection::OverflowPolicy;
 
 pub(crate) fn overflow(text: &str) -> Result<OverflowPolicy, &'static str> {
     match text.to_ascii_lowercase().as_str() {

@@ -5,8 +5,9 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
+use nacp::jobs::Signal;
 use nacp::transport::deadline::timeout;
-use nacp::{JobContext, Payload, Signal};
+use nacp::{JobContext, Payload};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;

@@ -4,7 +4,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::{AppId, DialError, LinkState, Report};
+use nacp::AppId;
+use nacp::connection::DialError;
+use nacp::monitor::{LinkState, Report};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 

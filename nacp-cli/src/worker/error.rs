@@ -3,7 +3,8 @@
 use std::io;
 use std::process::ExitStatus;
 
-use nacp::{HandlerError, Interrupted, Payload};
+use nacp::jobs::Interrupted;
+use nacp::{HandlerError, Payload};
 use serde_json::json;
 use thiserror::Error;
 

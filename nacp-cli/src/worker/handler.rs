@@ -1,7 +1,9 @@
 //! The job handler.
 
 use async_trait::async_trait;
-use nacp::{HandlerError, Interrupted, JobContext, JobHandler, Payload};
+use nacp::jobs::Interrupted;
+use nacp::serving::JobHandler;
+use nacp::{HandlerError, JobContext, Payload};
 use tokio::sync::watch;
 
 use super::attempt;

@@ -4,11 +4,11 @@ use std::io;
 use std::path::Path;
 
 use async_trait::async_trait;
+use nacp::auth::{Certificates, Proof, Rights, Wish};
+use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
+use nacp::hub::HubConfig;
 use nacp::transport::Options;
-use nacp::{
-    AppId, Builder, Certificates, Channel, HubConfig, Listener, NApp, Proof, Rights, Stages,
-    StartError, Target, Transport, TransportError, Wish,
-};
+use nacp::{AppId, Builder, NApp, StartError};
 
 use crate::client::dial::Plan;
 use crate::client::target::Place;

@@ -4,7 +4,9 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Stdio};
 
-use nacp::{Allowed, Grants, HubConfig, JobStore};
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::HubConfig;
+use nacp::store::JobStore;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -1,7 +1,8 @@
 //! What the CLI shows of job stores and partial results.
 
 use async_trait::async_trait;
-use nacp::{Change, Entries, HandlerError, JobContext, JobStorage, StorageError};
+use nacp::store::{Change, Entries, JobStorage, StorageError};
+use nacp::{HandlerError, JobContext};
 
 use crate::input::assert_fails;
 use crate::support::native::NativePeer;

@@ -4,9 +4,12 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Stdio};
 
 use futures_util::StreamExt as _;
+use nacp::Builder;
+use nacp::connection::{ConnectStage, Reconnect, Stages};
+use nacp::events::Subscription;
+use nacp::monitor::LinkState;
 use nacp::proto::{AppId, Body, MessageType};
 use nacp::transport::Close;
-use nacp::{Builder, ConnectStage, LinkState, Reconnect, Stages, Subscription};
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::farm::eventually;

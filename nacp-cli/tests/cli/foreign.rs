@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::mpsc::{Receiver, channel};
 
+use nacp::monitor::{Decl, Entry};
 use nacp::proto::{Body, Outcome, Payload, PeerInfo};
-use nacp::{Decl, Entry};
 use serde_json::{Value, json};
 
 use crate::support::fake_peer::FakePeer;

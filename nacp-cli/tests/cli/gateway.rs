@@ -177,7 +177,7 @@ fn whose_name_is_in_use_at_a_gateway_is_told_so_also_on_the_way_to_another_app()
     let gateway = Gateway::run(keys.clone(), Stdio::null());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _hub = runtime.block_on(async {
-        let hub = nacp::NApp::builder("hub").tls(nacp::Tls::from_folder(&keys, "hub"));
+        let hub = nacp::NApp::builder("hub").tls(nacp::connection::Tls::from_folder(&keys, "hub"));
         let hub = hub.start().await.unwrap();
         let target = format!("gateway@{}", gateway.address);
         hub.connect(target).await.unwrap();

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use nacp::auth::{Allowed, Grants};
 use nacp::proto::{Outcome, Payload};
-use nacp::{Allowed, Grants};
 use serde_json::json;
 
 use crate::input::assert_fails;

@@ -2,7 +2,10 @@
 
 use std::io::Write;
 
-use nacp::{Allowed, Grants, HandlerError, HubConfig, JobContext, JobStore};
+use nacp::auth::{Allowed, Grants};
+use nacp::hub::HubConfig;
+use nacp::store::JobStore;
+use nacp::{HandlerError, JobContext};
 use serde_json::{Value, json};
 
 use crate::input::assert_fails;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Read as _;
 use std::sync::mpsc;
 
-use nacp::Channel;
+use nacp::connection::Channel;
 use nacp::transport::Options;
 use nacp::websocket::WebSocket;
 use nacp::websocket::http::StatusCode;

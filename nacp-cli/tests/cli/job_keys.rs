@@ -3,7 +3,10 @@
 use std::io::{BufRead, BufReader};
 use std::process::Child;
 
-use nacp::{AppId, HubConfig, JobAccess, JobAction, JobStore, Rights, Wish};
+use nacp::AppId;
+use nacp::auth::{JobAccess, JobAction, Rights, Wish};
+use nacp::hub::HubConfig;
+use nacp::store::JobStore;
 use serde_json::json;
 use tempfile::TempDir;
 

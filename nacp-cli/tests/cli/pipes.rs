@@ -4,8 +4,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use nacp::LinkState;
 use nacp::link::Cause;
+use nacp::monitor::LinkState;
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::farm::Farm;

@@ -7,8 +7,11 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use nacp::hub::HubConfig;
+use nacp::jobs::Interrupted;
+use nacp::store::JobStore;
 use nacp::stream::{Receiver, Sender, StreamError};
-use nacp::{Builder, HandlerError, HubConfig, Interrupted, JobContext, JobStore};
+use nacp::{Builder, HandlerError, JobContext};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 

@@ -113,7 +113,7 @@ fn a_foreign_peer_without_an_ack_gets_a_warning() {
         peer.serve(|target| {
             let payload = match target {
                 "NApp.heartbeat" => Payload::new(&true).unwrap(),
-                _ => Payload::new(&nacp::Decl::default()).unwrap(),
+                _ => Payload::new(&nacp::monitor::Decl::default()).unwrap(),
             };
             Some((Outcome::Ok, payload))
         });
@@ -132,14 +132,14 @@ fn an_ability_name_with_control_characters_is_shown_escaped() {
         let mut peer = FakePeer::new(stream, "a\u{1b}]0;x\u{7}b");
         peer.accept();
         peer.serve(|target| {
-            let entry = nacp::Entry {
+            let entry = nacp::monitor::Entry {
                 name: "rm\u{1b}[2J".into(),
                 description: "".into(),
-                ..nacp::Entry::default()
+                ..nacp::monitor::Entry::default()
             };
-            let decl = nacp::Decl {
+            let decl = nacp::monitor::Decl {
                 abilities: vec![entry],
-                ..nacp::Decl::default()
+                ..nacp::monitor::Decl::default()
             };
             Some((
                 Outcome::Ok,

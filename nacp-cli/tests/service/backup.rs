@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use nacp::JobQuery;
+use nacp::hub::JobQuery;
 use nacp_test_support::postgres::Server;
 use rustix::process::Signal;
 
@@ -302,7 +302,7 @@ fn a_backup_that_cannot_work_or_would_destroy_data_is_refused() {
     }
     assert_eq!([folder.read("old"), folder.read("empty")], ["jobs", ""]);
     assert!(!folder.path("s").exists());
-    drop(nacp::JobStore::open(folder.path("s")).unwrap());
+    drop(nacp::store::JobStore::open(folder.path("s")).unwrap());
     folder.assert_run(
         "hub --job j --store s --backup absent/b --check",
         0,

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use nacp::{Builder, Tls};
+use nacp::Builder;
+use nacp::connection::Tls;
 use serde_json::json;
 use x509_parser::pem::parse_x509_pem;
 

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use nacp::{JobOptions, JobStore};
+use nacp::hub::JobOptions;
+use nacp::store::JobStore;
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -5,7 +5,9 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::time::Duration;
 
-use nacp::{AttemptEnd, Builder, HandlerError, JobContext, JobQuery, JobRecord, NApp, Signal};
+use nacp::hub::{AttemptEnd, JobQuery, JobRecord};
+use nacp::jobs::Signal;
+use nacp::{Builder, HandlerError, JobContext, NApp};
 use rustix::process::Signal as UnixSignal;
 use serde_json::json;
 use tokio::time::{interval, timeout};

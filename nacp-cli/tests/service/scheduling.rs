@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use nacp::{HubConfig, JobOptions, JobQuery, JobStore, NApp, QueueInfo};
+use nacp::NApp;
+use nacp::hub::{HubConfig, JobOptions, JobQuery, QueueInfo};
+use nacp::store::JobStore;
 use nacp_test_support::postgres::Server;
 use rustix::process::Signal;
 use serde_json::{Value, json};

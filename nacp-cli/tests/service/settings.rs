@@ -173,7 +173,7 @@ async fn overflow_selects_the_policy_and_the_flag_overrides_the_key() {
             .as_str()
             .unwrap_or_else(|| service.address());
         let connect = client.connect(address).on_stage(move |stage| {
-            if let nacp::ConnectStage::Answered {
+            if let nacp::connection::ConnectStage::Answered {
                 answer: Ok(info), ..
             } = stage
             {

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use nacp::{HandlerError, JobContext, NApp, RequestError, Signal};
+use nacp::jobs::Signal;
+use nacp::{HandlerError, JobContext, NApp, RequestError};
 use nacp_fabric_nats::{Nats, Servers};
 use nacp_test_support::dice::Dice;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use nacp::{HandlerError, JobContext, LinkState, NApp, Payload};
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, NApp, Payload};
 use nacp_test_support::nats::Server;
 
 use crate::support::{Outcome, discovers, gateway, node, target, until, within};

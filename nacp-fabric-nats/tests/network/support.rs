@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use nacp::{Builder, NApp, Reconnect};
+use nacp::connection::Reconnect;
+use nacp::{Builder, NApp};
 use nacp_fabric_nats::{Nats, Servers};
 use nacp_test_support::nats::Server;
 

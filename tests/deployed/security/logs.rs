@@ -4,8 +4,9 @@ use std::io::{self, Write};
 use std::sync::Mutex;
 
 use futures_util::{TryStreamExt as _, stream};
+use nacp::monitor::{LinkState, RequestKind};
 use nacp::service::{Client, Watch};
-use nacp::{HandlerError, LinkState, Payload, RequestKind};
+use nacp::{HandlerError, Payload};
 use nacp_test_deployed::{Deployment, Line, Order, Receipt, Route, Sessions, on_both_routes};
 use nacp_test_support::deadline::within;
 use nacp_test_support::hand::{fresh_id, request};

@@ -1,7 +1,7 @@
 //! The server's policy, for apps behind a gateway (specification, 10.2).
 
-use nacp::RequestKind;
 use nacp::auth::Applicant;
+use nacp::monitor::RequestKind;
 use nacp::proto::Instance;
 use nacp_test_deployed::{Deployment, Order, Receipt, Route, Sessions};
 use nacp_test_support::deadline::within;

@@ -4,8 +4,9 @@ use std::io;
 
 use futures_util::{FutureExt as _, future::LocalBoxFuture, future::join_all, stream};
 use nacp::auth::Allowed;
+use nacp::events::SubscribeError;
 use nacp::link::Reason;
-use nacp::{CallError, RequestError, SubscribeError};
+use nacp::{CallError, RequestError};
 use nacp_test_deployed::{Deployment, Line, Order, Receipt, Route, ShopClient, on_both_routes};
 use nacp_test_support::deadline::within;
 

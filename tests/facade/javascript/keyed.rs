@@ -4,7 +4,10 @@ use std::collections::HashMap;
 use std::future::{IntoFuture as _, pending};
 use std::time::Duration;
 
-use nacp::{Builder, HandlerError, HubConfig, JobContext, JobStore, LinkState, RequestError};
+use nacp::hub::HubConfig;
+use nacp::monitor::LinkState;
+use nacp::store::JobStore;
+use nacp::{Builder, HandlerError, JobContext, RequestError};
 use serde_json::{Value, json};
 
 use super::{JS, Kind, Pair, abilities};

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nacp::{AttemptEnd, AttemptInfo, JobRecord, RequestError};
+use nacp::RequestError;
+use nacp::hub::{AttemptEnd, AttemptInfo, JobRecord};
 
 use super::history::{BROKEN, Event, SLOW, STEPS, Trail, fails, is_large};
 

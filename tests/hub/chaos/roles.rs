@@ -4,7 +4,9 @@ use std::io::stdout;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nacp::{Builder, HandlerError, HubConfig, JobContext, JobStore, NApp, PostgresStore};
+use nacp::hub::HubConfig;
+use nacp::store::{JobStore, PostgresStore};
+use nacp::{Builder, HandlerError, JobContext, NApp};
 use nacp_test_support::chaos::{FOLDER, NAME, write_event};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -121,7 +123,7 @@ async fn open(url: &str) -> PostgresStore {
             Ok(store) => return store,
             Err(error) => assert_eq!(
                 error.kind,
-                nacp::ConnectStoreErrorKind::Unavailable,
+                nacp::store::ConnectStoreErrorKind::Unavailable,
                 "{error}"
             ),
         }

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nacp::{Builder, HandlerError, Job, JobContext, JobStore, NApp, RequestError};
+use nacp::store::JobStore;
+use nacp::{Builder, HandlerError, Job, JobContext, NApp, RequestError};
 use nacp_test_support::chaos::{FOLDER, NAME, write_event};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};

@@ -6,8 +6,9 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::{TryStreamExt as _, stream};
 use nacp::connection::MemoryTransport;
+use nacp::jobs::Signal;
 use nacp::stream::{Receiver, Sender};
-use nacp::{Builder, HandlerError, JobContext, NApp, RequestError, Signal};
+use nacp::{Builder, HandlerError, JobContext, NApp, RequestError};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use nacp::{AppId, SubscribeError};
+use nacp::AppId;
+use nacp::events::SubscribeError;
 use nacp_test_support::network::{Interface, Network};
 
 use super::fixture::{Starts, Work as _};

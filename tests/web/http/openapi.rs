@@ -1,7 +1,8 @@
 //! The OpenAPI document. `.ci/release openapi` checks one against its server.
 
+use nacp::jobs::TypedContext;
 use nacp::stream::Sender;
-use nacp::{HandlerError, JobContext, TypedContext};
+use nacp::{HandlerError, JobContext};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,8 +1,9 @@
 //! A service with each kind of method.
 
 use bytes::Bytes;
+use nacp::jobs::TypedContext;
 use nacp::stream::{Receiver, Sender};
-use nacp::{CallError, HandlerError, JobContext, TypedContext};
+use nacp::{CallError, HandlerError, JobContext};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

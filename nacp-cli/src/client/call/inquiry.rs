@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use nacp::{AppId, JobQuery, JobRecord};
+use nacp::AppId;
+use nacp::hub::{JobQuery, JobRecord};
 use tokio::time::Instant;
 
 use crate::client::dial::Session;

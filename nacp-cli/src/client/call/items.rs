@@ -4,7 +4,8 @@ use std::io::{self, IsTerminal};
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
-use nacp::{JobItem, Payload};
+use nacp::Payload;
+use nacp::jobs::JobItem;
 use serde::Serialize;
 
 use super::Mode;

@@ -6,10 +6,11 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
-use nacp::proto::AppId;
-use nacp::proto::Form;
+use nacp::hub::{JobRecord, JobStage};
+use nacp::jobs::{JobState, JobWatch};
+use nacp::proto::{AppId, Form};
 use nacp::transport::deadline::{sleep_until, timeout_at};
-use nacp::{Job, JobRecord, JobStage, JobState, JobWatch, Payload, SendError};
+use nacp::{Job, Payload, SendError};
 use tokio::task::unconstrained;
 use tokio::time::Instant;
 

@@ -6,9 +6,10 @@ mod upload;
 
 use std::time::Duration;
 
+use nacp::jobs::JobState;
 use nacp::proto::{AppId, Form};
 use nacp::stream::StreamError;
-use nacp::{Job, JobState, Payload};
+use nacp::{Job, Payload};
 
 use super::job::ABORT_TIMEOUT;
 use super::{check_argument, explain_missing_argument, is_declared_ability};

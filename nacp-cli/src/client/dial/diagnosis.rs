@@ -3,10 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use nacp::connection::{DialError, Proxy, ProxyError, TlsError, TransportError};
 use nacp::net::SocketUrl;
 use nacp::transport::{Address, Attempt, ConnectError as TcpError};
 use nacp::websocket::UpgradeError;
-use nacp::{AppId, ConnectError, DialError, Proxy, ProxyError, TlsError, TransportError};
+use nacp::{AppId, ConnectError};
 
 use super::{Seen, stranger};
 use crate::client::target::{Place, Target};

@@ -1,10 +1,11 @@
 use std::time::Duration;
 use std::{env, slice};
 
+use nacp::connection::{Proxy, RequestHeaders, Tls};
 use nacp::proto::{AppId, ChunkSize};
 use nacp::transport::Options;
 use nacp::transport::deadline::sleep_until;
-use nacp::{Builder, NApp, Proxy, RequestHeaders, Tls};
+use nacp::{Builder, NApp};
 use tokio::time::Instant;
 use uuid::Uuid;
 

@@ -1,9 +1,11 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use nacp::ConnectError;
+use nacp::connection::ConnectStage;
+use nacp::monitor::{PeerInfo, Report};
 use nacp::proto::{AppId, Inbound};
 use nacp::transport::{Address, Close, Sender};
-use nacp::{ConnectError, ConnectStage, PeerInfo, Report};
 use serde::Deserialize;
 
 /// Close reasons that indicate a network problem rather than a protocol violation.

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use nacp::connection::{Reconnect, RequestHeaders};
+use nacp::events::SubscribeError;
+use nacp::monitor::{LinkInfo, LinkState, Report};
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
-use nacp::{
-    Builder, LinkInfo, LinkState, NApp, Reconnect, Report, RequestError, RequestHeaders,
-    SubscribeError, Undelivered,
-};
+use nacp::{Builder, NApp, RequestError, Undelivered};
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
@@ -131,7 +131,7 @@ impl Session {
     }
 
     /// Returns the library's target for `app` at the session's addresses, with its HTTP headers.
-    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::Target {
+    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::connection::Target {
         let target = self.target.expecting(app);
         target.http_headers(self.http_headers.clone())
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use nacp::{BatchInfo, QueueInfo};
+use nacp::hub::{BatchInfo, QueueInfo};
 use serde::Serialize;
 
 use super::history::History;

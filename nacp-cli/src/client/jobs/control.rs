@@ -1,6 +1,8 @@
 //! Sends a signal to a job, and checks its effect.
 
-use nacp::{AppId, JobInfo, JobRecord, JobStage, MessageId, Signal};
+use nacp::hub::{JobRecord, JobStage};
+use nacp::jobs::{JobInfo, Signal};
+use nacp::{AppId, MessageId};
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage, RequestError};
+use nacp::hub::{JobQuery, JobRecord, JobStage};
+use nacp::jobs::JobInfo;
+use nacp::{AppId, RequestError};
 use tokio::time::{Instant, sleep};
 
 use super::{SHORT_ID, ambiguous, connect_native, no_such_job};

@@ -1,7 +1,7 @@
 //! Finds the one job that a command names in the history.
 
 use clap::Args;
-use nacp::JobRecord;
+use nacp::hub::JobRecord;
 
 use super::history::History;
 use crate::client::dial::Plan;

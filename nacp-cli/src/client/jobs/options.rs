@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use jiff::Timestamp;
-use nacp::JobOptions;
+use nacp::hub::JobOptions;
 
 use super::outdated;
 use crate::error::failure::Failure;

@@ -3,7 +3,8 @@
 use std::io;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use nacp::{AttemptEnd, AttemptInfo, JobInfo, JobRecord, JobStage, JobState};
+use nacp::hub::{AttemptEnd, AttemptInfo, JobRecord, JobStage};
+use nacp::jobs::{JobInfo, JobState};
 use serde::Serialize;
 
 use super::scheduling::Scheduling;

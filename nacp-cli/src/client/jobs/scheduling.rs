@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use nacp::{JobRecord, JobStage};
+use nacp::hub::{JobRecord, JobStage};
 use serde::Serialize;
 
 use super::title;

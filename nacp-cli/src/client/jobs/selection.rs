@@ -2,7 +2,7 @@
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use nacp::{BulkAction, JobQuery, JobRecord, JobSelection, JobStage};
+use nacp::hub::{BulkAction, JobQuery, JobRecord, JobSelection, JobStage};
 use serde::Serialize;
 
 use super::batch::jobs;

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use nacp::Payload;
+use nacp::monitor::Decl;
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
-use nacp::{Decl, Payload};
 use uuid::Uuid;
 
 use super::Checks;
@@ -67,7 +68,7 @@ fn declared(decl: &Decl) -> String {
     format!("{abilities}\n{jobs}")
 }
 
-fn listed(one: &str, many: &str, entries: &[nacp::Entry]) -> String {
+fn listed(one: &str, many: &str, entries: &[nacp::monitor::Entry]) -> String {
     let names: Vec<_> = entries.iter().map(|entry| escaped(&entry.name)).collect();
     let names = names.join(", ");
     match entries.len() {

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use nacp::Entry;
+use nacp::monitor::Entry;
 use serde::Serialize;
 
 use super::Scope;

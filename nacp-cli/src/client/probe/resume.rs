@@ -1,9 +1,9 @@
 use std::future::IntoFuture;
 use std::time::Instant;
 
+use nacp::monitor::{LinkState, LinkWatch};
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
-use nacp::{LinkState, LinkWatch};
 use serde::Serialize;
 
 use super::stage::{Context, Stage};

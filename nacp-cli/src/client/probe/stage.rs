@@ -2,7 +2,8 @@ use std::cell::Cell;
 use std::io;
 use std::time::Duration;
 
-use nacp::{AppId, LinkInfo};
+use nacp::AppId;
+use nacp::monitor::LinkInfo;
 use serde::Serialize;
 use textwrap::core::display_width;
 

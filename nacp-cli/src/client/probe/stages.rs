@@ -1,8 +1,8 @@
 use std::cell::Cell;
 use std::time::Instant;
 
+use nacp::monitor::{Decl, LinkInfo};
 use nacp::proto::AppId;
-use nacp::{Decl, LinkInfo};
 
 use super::stage::{Context, Stage, Stages};
 use super::{Mode, Scope, connection, health, link, resume};

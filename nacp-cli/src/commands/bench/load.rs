@@ -1,5 +1,6 @@
+use nacp::events::Subscription;
 use nacp::proto::{AppId, MessageId, Signal};
-use nacp::{Job, NApp, Payload, RequestError, SendError, Subscription};
+use nacp::{Job, NApp, Payload, RequestError, SendError};
 use tokio::sync::Mutex;
 
 use super::{BenchArgs, BenchMode};

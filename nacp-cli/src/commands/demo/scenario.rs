@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{maybe_done, try_join_all};
-use nacp::{AppId, Job, LinkChange, LinkState, LinkWatch, NApp};
+use nacp::monitor::{LinkChange, LinkState, LinkWatch};
+use nacp::{AppId, Job, NApp};
 use tokio::time::sleep;
 
 use super::findings::{CALLS, Findings};

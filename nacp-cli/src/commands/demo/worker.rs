@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use nacp::{AbilityContext, HandlerError, JobContext, JobStore, LinkState, NApp, Payload};
+use nacp::monitor::LinkState;
+use nacp::store::JobStore;
+use nacp::{AbilityContext, HandlerError, JobContext, NApp, Payload};
 use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
 

@@ -8,8 +8,10 @@ use std::{fmt, mem};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use nacp::events::NotifyError;
+use nacp::monitor::{LinkState, LinkWatch};
 use nacp::transport::deadline::timeout_at;
-use nacp::{AppId, LinkState, LinkWatch, NApp, NotifyError, Payload, Undelivered};
+use nacp::{AppId, NApp, Payload, Undelivered};
 use serde::Serialize;
 use tokio::task::{JoinHandle, unconstrained};
 use tokio::time::{Instant, sleep_until};

@@ -8,7 +8,8 @@ use std::future::{pending, ready};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _};
 use nacp::link::Cause;
-use nacp::{AppId, LinkChange, LinkState, LinkWatch, NApp};
+use nacp::monitor::{LinkChange, LinkState, LinkWatch};
+use nacp::{AppId, NApp};
 use tokio::task::unconstrained;
 
 /// What has become of some events.

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use indicatif::ProgressDrawTarget;
-use nacp::{JobQuery, JobStage};
+use nacp::hub::{JobQuery, JobStage};
 use serde::Serialize;
 use terminal_size::terminal_size_of;
 use tokio::time::sleep;

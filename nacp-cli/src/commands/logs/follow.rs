@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
-use nacp::JobRecord;
+use nacp::hub::JobRecord;
 use serde::Serialize;
 use tokio::time::sleep;
 

@@ -1,8 +1,9 @@
 use std::time::Duration;
 
 use nacp::schemars::{self, JsonSchema};
+use nacp::serving::with_schema;
 use nacp::stream::{Receiver, Sender, StreamError};
-use nacp::{AbilityContext, Builder, HandlerError, JobContext, Payload, with_schema};
+use nacp::{AbilityContext, Builder, HandlerError, JobContext, Payload};
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 

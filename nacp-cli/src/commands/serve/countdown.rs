@@ -1,7 +1,8 @@
 use std::time::Duration;
 
+use nacp::jobs::Signal;
 use nacp::schemars::{self, JsonSchema};
-use nacp::{HandlerError, JobContext, Signal};
+use nacp::{HandlerError, JobContext};
 use serde::{Deserialize, Serialize};
 use tokio::task::coop::consume_budget;
 use tokio::time::sleep;

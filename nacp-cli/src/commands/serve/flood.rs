@@ -1,5 +1,6 @@
+use nacp::jobs::Signal;
 use nacp::schemars::{self, JsonSchema};
-use nacp::{HandlerError, JobContext, Payload, Signal};
+use nacp::{HandlerError, JobContext, Payload};
 use serde::Serialize;
 use tokio::task::coop::consume_budget;
 

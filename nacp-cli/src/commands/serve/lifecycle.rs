@@ -2,7 +2,8 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::Args;
-use nacp::{Builder, OverflowPolicy};
+use nacp::Builder;
+use nacp::connection::OverflowPolicy;
 
 use crate::value::duration::{duration, interval};
 use crate::value::overflow::overflow;

@@ -1,8 +1,8 @@
 use std::collections::HashMap;
 use std::{fmt, mem};
 
+use nacp::monitor::{LinkInfo, LinkState};
 use nacp::proto::AppId;
-use nacp::{LinkInfo, LinkState};
 use serde::Serialize;
 
 use crate::ui::depth::Depth;

@@ -1,8 +1,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use nacp::NApp;
 use nacp::link::{MessageReport, Reason};
-use nacp::{LinkState, NApp, Report};
+use nacp::monitor::{LinkState, Report};
 use tokio::sync::mpsc;
 
 use super::record::{Message, Record};

@@ -1,6 +1,7 @@
 //! The events of several subscriptions, in the order of their arrival.
 
-use nacp::{Notification, StreamEnd, Subscription, Undelivered};
+use nacp::Undelivered;
+use nacp::events::{Notification, StreamEnd, Subscription};
 
 #[derive(Default)]
 pub(super) struct Merged {

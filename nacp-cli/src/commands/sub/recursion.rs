@@ -4,8 +4,9 @@
 //! matches such a report therefore answers each notify with another.
 
 use nacp::bus::Pattern;
+use nacp::events::SubscribeError;
 use nacp::transport::deadline::timeout_at;
-use nacp::{AppId, NApp, SubscribeError};
+use nacp::{AppId, NApp};
 use tokio::time::Instant;
 
 /// Emitted for every notify that is sent, so the first event freezes the app.

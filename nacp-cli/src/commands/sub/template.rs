@@ -1,7 +1,7 @@
 use std::cell::LazyCell;
 use std::str::FromStr;
 
-use nacp::Notification;
+use nacp::events::Notification;
 
 use crate::escape::escaped;
 use crate::ui::missed::gap_text;

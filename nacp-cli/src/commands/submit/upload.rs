@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
-use nacp::{RequestError, Submitter};
+use nacp::RequestError;
+use nacp::hub::Submitter;
 use serde::Serialize;
 use tokio::time::Instant;
 

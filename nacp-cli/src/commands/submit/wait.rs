@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
-use nacp::JobQuery;
+use nacp::hub::JobQuery;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

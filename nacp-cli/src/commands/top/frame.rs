@@ -1,7 +1,8 @@
 use std::io;
 use std::time::{Instant, SystemTime};
 
-use nacp::{LinkInfo, NApp};
+use nacp::NApp;
+use nacp::monitor::LinkInfo;
 use serde::Serialize;
 
 use crate::escape::escaped;

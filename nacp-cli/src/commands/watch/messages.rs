@@ -5,9 +5,11 @@ use std::future::pending;
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
+use nacp::events::Subscription;
+use nacp::monitor::Report;
 use nacp::proto::{AppId, MessageId};
 use nacp::transport::deadline::timeout_at;
-use nacp::{Builder, HandlerError, NApp, Report, Subscription};
+use nacp::{Builder, HandlerError, NApp};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::Instant;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use nacp::link::Cause;
-use nacp::{Builder, LinkState, LinkWatch, NApp};
+use nacp::monitor::{LinkState, LinkWatch};
+use nacp::{Builder, NApp};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 

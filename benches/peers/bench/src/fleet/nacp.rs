@@ -2,7 +2,9 @@
 
 use std::{net::SocketAddr, path::Path, process::Command, sync::Arc, time::Duration};
 
-use ::nacp::{Builder, NApp, Tls, link::LinkState};
+use ::nacp::connection::Tls;
+use ::nacp::link::LinkState;
+use ::nacp::{Builder, NApp};
 use anyhow::Result;
 
 use super::{METERED_INTERVAL, Site, System, keys::Keys, restart::Presence};

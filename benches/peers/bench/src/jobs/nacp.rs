@@ -9,10 +9,11 @@ use std::{
     time::Instant,
 };
 
-use ::nacp::{
-    Change, Entries, HandlerError, HubConfig, HubStorage, JobContext, JobStorage, JobStore, NApp,
-    PostgresStore, StorageError,
+use ::nacp::hub::HubConfig;
+use ::nacp::store::{
+    Change, Entries, HubStorage, JobStorage, JobStore, PostgresStore, StorageError,
 };
+use ::nacp::{HandlerError, JobContext, NApp};
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use clap::Subcommand;

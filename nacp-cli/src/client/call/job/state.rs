@@ -10,7 +10,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use nacp::JobState;
+use nacp::jobs::JobState;
 
 /// The state of a followed job. Events come from the peer and the user, so each is legal in every state.
 #[derive(Debug, Clone, Copy, PartialEq)]

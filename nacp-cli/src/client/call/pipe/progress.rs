@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use indicatif::{HumanBytes, ProgressBar, ProgressDrawTarget};
-use nacp::JobItem;
+use nacp::jobs::JobItem;
 
 use crate::escape::harmless;
 use crate::ui::meter::live_text;

@@ -1,7 +1,9 @@
 //! Notices a refusal that ends the library's redials, and one by an app behind a gateway (specification, 4.1.7 and 9.2.15).
 
+use nacp::connection::DialError;
+use nacp::monitor::LinkState;
 use nacp::transport::deadline::timeout_at;
-use nacp::{AppId, ConnectError, DialError, LinkState};
+use nacp::{AppId, ConnectError};
 use tokio::time::Instant;
 
 use super::Session;

@@ -8,8 +8,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nacp::connection::{ConnectStage, DialError, Stages, TlsError};
 use nacp::transport::deadline::timeout_at;
-use nacp::{AppId, ConnectError, ConnectStage, DialError, Stages, TlsError};
+use nacp::{AppId, ConnectError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

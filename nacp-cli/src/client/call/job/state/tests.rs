@@ -1,6 +1,6 @@
 //! Applies every trigger to every state, and compares the whole state that results.
 
-use nacp::JobState::{Away, Ended, Paused, Runs};
+use nacp::jobs::JobState::{Away, Ended, Paused, Runs};
 
 use super::Lookup::{Needed, UnlessCreated, Unneeded};
 use super::OnStatus::{Announce, Ignore, RestartTimeout};
