@@ -578,7 +578,7 @@ export interface Link {
   /** The gateway that carries the link, or last carried it; `undefined` for a direct connection. */
   readonly via?: string;
   readonly isGateway: boolean;
-  /** Whether the latest connection continued the previous session; `undefined` while a TypeScript peer has not confirmed either. */
+  /** Whether the latest connection continued the previous session; `undefined` while a NASDK peer has not confirmed either. */
   readonly resumed?: boolean;
   /** Outgoing messages that are queued or await an ACK, including responses. */
   readonly waiting: number;

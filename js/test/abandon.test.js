@@ -183,7 +183,7 @@ test("a peer below wire 2 is sent no notice, even as the successor of one that w
   assert.deepEqual([polls(old).length, named(old)], [1, []]);
 });
 
-test("a TypeScript peer is sent no notice", async (t) => {
+test("a NASDK peer is sent no notice", async (t) => {
   const field = made(FieldApp, "field", { abilities: { poll: never } });
   const link = await made(NApp, "caller").connect(`field@${await field.listen("127.0.0.1:0")}`);
   const decode = t.mock.method(field, "decode");

@@ -123,7 +123,7 @@ test("large integers are exact in JSON and in form fields", async () => {
   await shows(offer("countdown").getByRole("status"), /"left":1234567890123456789/);
 });
 
-test("the page does not freeze or overload a TypeScript app by default, and refuses or warns of a typed pattern that could", async (t) => {
+test("the page does not freeze or overload a NASDK app by default, and refuses or warns of a typed pattern that could", async (t) => {
   const field = new FieldApp("field");
   const { line } = await start("console", `field@${await field.listen("127.0.0.1:0")}`, "--no-open");
   const other = await openPage(line);
@@ -152,7 +152,7 @@ test("the page does not freeze or overload a TypeScript app by default, and refu
   assert.equal(field.isFrozen, false);
 });
 
-test("the page narrows its default patterns when a TypeScript app replaces a native one", async (t) => {
+test("the page narrows its default patterns when a NASDK app replaces a native one", async (t) => {
   const address = await reservedAddress();
   const served = await start("serve", address, "--as", "field");
   const other = await openPage((await start("console", served.line, "--no-open")).line);

@@ -164,7 +164,7 @@ test("at most 32 messages to a foreign app are unacknowledged", async (t) => {
 });
 
 for (const [foreignWindow, sent, runs] of [[undefined, 32, 1021], [1024, 1021, 2042]]) {
-  test(`with ${sent} ACKs lost, 1021 calls to a TypeScript app that has other peers run ${runs} handlers`, async () => {
+  test(`with ${sent} ACKs lost, 1021 calls to a NASDK app that has other peers run ${runs} handlers`, async () => {
     let handled = 0;
     // The handlers never respond, because a replayed response would settle its call before the call is replayed.
     const field = made(FieldApp, "field", { abilities: { note: () => ((handled += 1), never()) } });
@@ -182,7 +182,7 @@ for (const [foreignWindow, sent, runs] of [[undefined, 32, 1021], [1024, 1021, 2
   });
 }
 
-test("a pattern that matches its outgoing notifies freezes a TypeScript app", async (t) => {
+test("a pattern that matches its outgoing notifies freezes a NASDK app", async (t) => {
   const field = made(FieldApp, "field");
   const link = await made(NApp, "caller").connect(`field@${await field.listen("127.0.0.1:0")}`);
   t.after(() => (field.isFrozen = false));

@@ -229,7 +229,7 @@ const events = { fresh: [], total: 0, before: 0, isHeld: false, subscriptions: [
 async function listen(pattern) {
   events.isForNative = link.isNative;
   if (!link.isNative && triggersItself(pattern)) {
-    throw new Error("This pattern matches nacp:outbound:notify and would freeze a TypeScript app. Name its first segment, as in clock:*:*.");
+    throw new Error("This pattern matches nacp:outbound:notify and would freeze a NASDK app. Name its first segment, as in clock:*:*.");
   }
   $("#events form").pattern.placeholder = link.isNative ? "all events" : "names of one or two segments";
   $("#events .problems").textContent = link.isNative ? "" : overloadWarning(pattern);
@@ -321,7 +321,7 @@ async function look() {
 setInterval(() => {
   tellState(link);
   showRate();
-  // The patterns that suit a native app can harm a TypeScript app that has replaced it.
+  // The patterns that suit a native app can harm a NASDK app that has replaced it.
   if (link.state === "online" && events.isForNative && !link.isNative) listenTo(events.pattern);
   look();
 }, LOOK);

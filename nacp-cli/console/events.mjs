@@ -6,7 +6,7 @@ import { matches, triggersItself } from "../../js/src/base/stream.js";
 /** A wildcard matches exactly one segment, so each length needs a pattern of its own. */
 const ALL = ["*", "*:*", "*:*:*", "*:*:*:*"];
 
-/** What a TypeScript app emits when it drops a notify. A subscription that matches one answers each dropped notify with another. */
+/** What a NASDK app emits when it drops a notify. A subscription that matches one answers each dropped notify with another. */
 const DROPPED = ["nacp:internal:backlog:warning", "nacp:internal:route:error"];
 
 /** @param {boolean} isNative */
@@ -15,12 +15,12 @@ export function defaultPatterns(isNative) {
 }
 
 /**
- * Returns the warning for a pattern that could overload a TypeScript app, or an empty string.
+ * Returns the warning for a pattern that could overload a NASDK app, or an empty string.
  * @param {string} pattern
  */
 export function overloadWarning(pattern) {
   const event = DROPPED.find((name) => matches(pattern, name));
-  return event ? `This pattern matches ${event}. If this page is closed or cut off, that can overload a TypeScript app.` : "";
+  return event ? `This pattern matches ${event}. If this page is closed or cut off, that can overload a NASDK app.` : "";
 }
 
 /**

@@ -155,7 +155,7 @@ export function matches(pattern, name) {
   return known.length === parts.length && known.every((part, at) => part === "*" || part === parts[at]);
 }
 
-/** Returns whether a pattern freezes a TypeScript app, which emits each outgoing notify on its bus without a recursion guard. */
+/** Returns whether a pattern freezes a NASDK app, which emits each outgoing notify on its bus without a recursion guard. */
 export function triggersItself(pattern) {
   return matches(pattern, "nacp:outbound:notify");
 }

@@ -91,7 +91,7 @@ pub(crate) struct DialArgs {
     #[arg(long, global = true, env = "NACP_PROXY", hide_env = true, value_name = "URL", value_parser = secret, hide_short_help = true)]
     pub(crate) proxy: Option<Secret>,
 
-    /// Largest frame to send [default: 256KiB, and 100MiB to a TypeScript app]
+    /// Largest frame to send [default: 256KiB, and 100MiB to a NASDK app]
     #[arg(
         long,
         global = true,

@@ -26,7 +26,7 @@ const EXAMPLES: &str = r#"Examples:
 
 `nacp-cli ls` lists the abilities and jobs. If the app publishes a schema, the
 feature `validation` checks the argument before it is sent. To call an app
-behind a gateway, use the gateway's address: APP@host:7420. A TypeScript gateway
+behind a gateway, use the gateway's address: APP@host:7420. A NASDK gateway
 does not reveal its name; unless that is `gateway`, write APP@GATEWAY@host:7420.
 
 In a terminal, the keys p, r and a pause, resume and abort the job, and updates

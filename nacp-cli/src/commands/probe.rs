@@ -33,7 +33,7 @@ Examples:
 
 With -q only failures are printed. With --nagios the exit code is 0 OK, 1
 WARNING, 2 CRITICAL or 3 UNKNOWN. Otherwise the usual exit codes apply, with 1
-if -c or --ability fails, or if the app drains or its store fails. A TypeScript
+if -c or --ability fails, or if the app drains or its store fails. A NASDK
 app responds only if the target includes its id: APP@HOST:PORT.";
 
 /// Check an app's health and diagnose failures

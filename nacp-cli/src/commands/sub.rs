@@ -42,7 +42,7 @@ Examples:
 
 Names are segments joined by `:`; in a pattern, * matches exactly one segment.
 The default patterns omit events with nine or more segments, and those with
-three or four segments from a TypeScript app: see --force.
+three or four segments from a NASDK app: see --force.
 
 With -n, --timeout limits the total wait. Without -n, it limits only connecting
 and subscribing. Reconnects are automatic and noted on standard error. If the
@@ -72,7 +72,7 @@ pub(crate) struct SubArgs {
     #[arg(long, value_name = "TEMPLATE")]
     pub(crate) format: Option<String>,
 
-    /// Send every pattern without a warning, even one that can freeze or overload a TypeScript app
+    /// Send every pattern without a warning, even one that can freeze or overload a NASDK app
     #[arg(long, hide_short_help = true)]
     pub(crate) force: bool,
 
@@ -236,7 +236,7 @@ impl Listening<'_> {
         notes.warning(format_args!(
             "events with three or four segments are not shown: at {peer}, their default patterns \
              would also match events that its notifies cause, which freezes or overloads a \
-             TypeScript app; {NARROW_IT}"
+             NASDK app; {NARROW_IT}"
         ));
     }
 
@@ -247,13 +247,13 @@ impl Listening<'_> {
                 (pattern, Some(Trigger::EveryNotify)) => {
                     let failure = Failure::usage(format!(
                         "{pattern} would match the notifies that {peer} sends for it, which \
-                         freezes a TypeScript app"
+                         freezes a NASDK app"
                     ));
                     return Err(failure.hint(format!("{NARROW_IT}; --force sends it anyway")));
                 }
                 (pattern, Some(Trigger::DroppedNotify(event))) => notes.warning(format_args!(
                     "{pattern} matches {event}, which {peer} emits when it drops a notify: if \
-                     this command is killed or cut off, that can overload a TypeScript app"
+                     this command is killed or cut off, that can overload a NASDK app"
                 )),
                 (_, None) => {}
             }

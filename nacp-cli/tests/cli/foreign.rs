@@ -186,7 +186,7 @@ fn no_default_pattern_matches_an_event_that_a_notify_can_cause() {
             [
                 "warning: events with three or four segments are not shown: at w, their default \
                  patterns would also match events that its notifies cause, which freezes or \
-                 overloads a TypeScript app; name the first segment, as in 'order:*:*'"
+                 overloads a NASDK app; name the first segment, as in 'order:*:*'"
             ]
         );
     }
@@ -209,7 +209,7 @@ fn a_typed_pattern_that_matches_the_loss_of_a_notify_is_sent_with_a_warning() {
         let warning = event.map(|event| {
             format!(
                 "warning: {pattern} matches {event}, which w emits when it drops a notify: if \
-                 this command is killed or cut off, that can overload a TypeScript app"
+                 this command is killed or cut off, that can overload a NASDK app"
             )
         });
         assert_eq!(warnings(&run.stderr), Vec::from_iter(warning));

@@ -305,11 +305,11 @@ fn silent(target: &Target, limit: Duration) -> Failure {
     let failure = Failure::new(Exit::TimedOut, "register", "response-timeout", message);
     failure.hint(match &target.app {
         Some(app) => format!(
-            "check that the app id is {app}: a TypeScript app ignores other ids. Behind a \
-             TypeScript gateway, use APP@GATEWAY@HOST:PORT. The app may also be frozen, or the \
+            "check that the app id is {app}: a NASDK app ignores other ids. Behind a \
+             NASDK gateway, use APP@GATEWAY@HOST:PORT. The app may also be frozen, or the \
              port may belong to another program"
         ),
-        None => "a TypeScript app responds only to its own app id: use APP@HOST:PORT. The app may \
+        None => "a NASDK app responds only to its own app id: use APP@HOST:PORT. The app may \
              also be frozen, or the port may belong to another program"
             .to_owned(),
     })

@@ -122,7 +122,7 @@ pub(super) async fn heartbeat(
         Some(limit) if is_over(&limit) => stage.warn(too_slow(limit)),
         None if is_delayed => stage.advise(
             "this is slow for loopback: the app may write header and body separately without \
-             TCP_NODELAY, as TypeScript apps do",
+             TCP_NODELAY, as NASDK apps do",
         ),
         Some(_) | None => stage,
     })

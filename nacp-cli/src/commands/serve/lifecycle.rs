@@ -27,7 +27,7 @@ pub(crate) struct LifecycleArgs {
 
     /// Most messages in a link's backlog, and in its ack-pending table [default: 1024]
     ///
-    /// Unless --overflow is strict, ack-pending holds at most 3072 messages, and 32 for a TypeScript
+    /// Unless --overflow is strict, ack-pending holds at most 3072 messages, and 32 for a NASDK
     /// app, so that the app recognizes every duplicate.
     #[arg(long, value_name = "N", hide_short_help = true)]
     queue_max_count: Option<NonZeroUsize>,

@@ -1,6 +1,6 @@
 //! Subscriptions that trigger themselves.
 //!
-//! A TypeScript app reports on its own bus what becomes of each notify, and that bus has no recursion guard. A subscription that
+//! A NASDK app reports on its own bus what becomes of each notify, and that bus has no recursion guard. A subscription that
 //! matches such a report therefore answers each notify with another.
 
 use nacp::bus::Pattern;
@@ -21,7 +21,7 @@ const DROPPED: [&str; 2] = ["nacp:internal:backlog:warning", "nacp:internal:rout
 /// An internal name that is never emitted, so subscribing to it is harmless.
 const CANARY: &str = "nacp:outbound:nacp-cli-canary";
 
-/// How a pattern can trigger itself at a TypeScript app.
+/// How a pattern can trigger itself at a NASDK app.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Trigger {
     EveryNotify,

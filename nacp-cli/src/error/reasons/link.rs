@@ -164,7 +164,7 @@ pub(super) const LINK: &[Known] = &[
         met: Met::Register,
         meaning: "Another live connection is registered under this app id, or it is the peer's own id.",
         heals: "When the other connection closes; apps retry every second. A native peer detects a \
-         dead connection within 2 s (`takeover_probe`); a TypeScript peer only when its \
+         dead connection within 2 s (`takeover_probe`); a NASDK peer only when its \
          heartbeat fails, after up to 60 s.",
         advice: "choose another app id with --as: a prefix such as 'admin/*', if the app admits it, gives each \
          process its own. Or stop the other instance; if it has just exited, retry shortly",
@@ -197,7 +197,7 @@ pub(super) const LINK: &[Known] = &[
         met: Met::Register,
         meaning: "The connection was established, but registration timed out.",
         heals: "Not by itself, unless the app was only busy.",
-        advice: "check the app id: a TypeScript app responds only to its own, so use APP@HOST:PORT",
+        advice: "check the app id: a NASDK app responds only to its own, so use APP@HOST:PORT",
     },
     Known {
         word: "expect-mismatch",

@@ -40,7 +40,7 @@ pub(super) const RETIRED: &[Known] = &[
     Known {
         word: "multi-gateway",
         met: Met::Register,
-        meaning: "A 0.1 or TypeScript app already has a gateway and refuses a second one.",
+        meaning: "A 0.1 or NASDK app already has a gateway and refuses a second one.",
         heals: "When the first gateway's link is dropped.",
         advice: "disconnect the first gateway",
     },

@@ -1,6 +1,6 @@
 //! Finds the route to `APP@ADDRESS`: the app may listen there itself, or be behind the gateway that does.
 //!
-//! A native gateway refuses a register for another app and reveals its own name. A TypeScript gateway drops it silently,
+//! A native gateway refuses a register for another app and reveals its own name. A NASDK gateway drops it silently,
 //! so its name must come from the target (`APP@GATEWAY@ADDRESS`) or be the default.
 
 use std::future::pending;
@@ -222,9 +222,13 @@ impl Session {
             if Instant::now() < deadline {
                 return failure;
             }
-            let message = format!("{app} did not answer through {gateway} within {:?}", self.timeout);
-            Failure::timed_out(INTRODUCE, message)
-                .hint("check the app's name: a TypeScript gateway silently drops messages for unknown apps")
+            let message = format!(
+                "{app} did not answer through {gateway} within {:?}",
+                self.timeout
+            );
+            Failure::timed_out(INTRODUCE, message).hint(
+                "check the app's name: a NASDK gateway silently drops messages for unknown apps",
+            )
         })
     }
 }
