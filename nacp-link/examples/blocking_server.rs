@@ -1,4 +1,5 @@
-//! A server on [`Node`] and `std::net`, without an async runtime. It serves the ability `echo`, to one connection at a time.
+//! A server on [`Node`] and `std::net`, without an async runtime. It serves the ability `echo`, to one connection at a time, so a
+//! dead connection holds the next one up until a heartbeat has failed. The example `tcp_driver` has no such limit, and also dials.
 //!
 //! ```sh
 //! cargo run -p nacp-link --example blocking_server -- 127.0.0.1:7420
@@ -56,11 +57,10 @@ fn serve(node: &mut Node, peer: PeerId, mut socket: TcpStream) -> Result<(), Box
     let mut decoder = FrameDecoder::new(ReassemblyLimits::default());
     let (mut accepted, mut buffer) = (Accepted::default(), [0; 16 << 10]);
     loop {
-        respond(node);
         while let Some(transmit) = node.poll_transmit() {
             #[expect(
                 clippy::wildcard_enum_match_arm,
-                reason = "the others concern gateways, or an earlier connection"
+                reason = "blocking writes need no `Pause`, and the rest is for gateways"
             )]
             match transmit {
                 Transmit::Send {
@@ -79,13 +79,20 @@ fn serve(node: &mut Node, peer: PeerId, mut socket: TcpStream) -> Result<(), Box
                     node.handle_accepted(Instant::now(), peer, accepted);
                 }
                 Transmit::Registered { peer: it, .. } if it == peer => decoder.handle_registered(),
+                // A public server would also follow `how`, so that a refusal arrives before the reset.
                 Transmit::Close { peer: it, .. } if it == peer => return Ok(()),
                 _ => {}
             }
         }
 
-        let wait = node
-            .poll_timeout()
+        // A response is more to transmit, and a transmit can cause another event.
+        if let Some(event) = node.poll_event() {
+            respond(node, event);
+            continue;
+        }
+
+        let deadlines = [node.poll_timeout(), decoder.poll_timeout()];
+        let wait = (deadlines.into_iter().flatten().min())
             .map(|at| at.saturating_duration_since(Instant::now()));
         socket.set_read_timeout(wait.map(|wait| wait.max(Duration::from_millis(1))))?;
         match socket.read(&mut buffer) {
@@ -105,19 +112,18 @@ fn serve(node: &mut Node, peer: PeerId, mut socket: TcpStream) -> Result<(), Box
             let decoded = Message::decode(&bytes)?;
             node.handle_message(Instant::now(), peer, Inbound { bytes, decoded });
         }
+        decoder.handle_timeout(Instant::now())?;
         node.handle_timeout(Instant::now());
     }
 }
 
 /// Every request needs a response, also one for a built-in ability such as `NApp.health`.
-fn respond(node: &mut Node) {
-    while let Some(event) = node.poll_event() {
-        if let Event::Request(request) = event {
-            let answer = match request.target.as_deref() {
-                Some("echo") => Answer::ok(request.payload),
-                _ => Answer::not_ok("no-processor", Payload::empty()),
-            };
-            node.respond(Instant::now(), &request.running, answer, None);
-        }
+fn respond(node: &mut Node, event: Event) {
+    if let Event::Request(request) = event {
+        let answer = match request.target.as_deref() {
+            Some("echo") => Answer::ok(request.payload),
+            _ => Answer::not_ok("no-processor", Payload::empty()),
+        };
+        node.respond(Instant::now(), &request.running, answer, None);
     }
 }

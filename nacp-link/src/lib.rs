@@ -92,6 +92,7 @@
 //! [`poll_event`](Node::poll_event), then sleep. A late driver only causes delay. The driver must:
 //!
 //! - write each [`Transmit::Send`] in the order of its lane, or report that the connection ended;
+//! - close a connection at [`Transmit::Close`], and read none between [`Transmit::Pause`] and [`Transmit::Resume`];
 //! - report acceptance with [`handle_accepted`](Node::handle_accepted), which opens windows and starts ACK timeouts;
 //! - connect, or report the failure, for each [`Event::Dial`], and call
 //!   [`handle_disconnected`](Node::handle_disconnected) when a connection ends;

@@ -65,12 +65,16 @@ pub enum Origin {
 ///
 /// | Task | Methods |
 /// | --- | --- |
-/// | start | [`new`](Self::new), and [`connect`](Self::connect) to dial |
+/// | start | [`new`](Self::new) |
+/// | dial | [`connect`](Self::connect); at its [`Event::Dial`], open the socket or call [`handle_dial_failed`](Self::handle_dial_failed) |
 /// | report a connection | [`handle_connected`](Self::handle_connected), [`handle_disconnected`](Self::handle_disconnected) |
-/// | read | [`handle_message`](Self::handle_message) |
+/// | read | [`handle_message`](Self::handle_message), and [`handle_progress`](Self::handle_progress) for a part of one |
 /// | write | [`poll_transmit`](Self::poll_transmit), then [`handle_accepted`](Self::handle_accepted) |
 /// | keep time | [`poll_timeout`](Self::poll_timeout), [`handle_timeout`](Self::handle_timeout) |
 /// | call and serve | [`request`](Self::request), [`poll_event`](Self::poll_event), [`respond`](Self::respond) |
+///
+/// The node deals in whole messages. On a byte stream, frame them with [`Chunker`](nacp_proto::Chunker) and
+/// [`FrameDecoder`](nacp_proto::FrameDecoder).
 ///
 /// The node answers `NApp.heartbeat` and `NApp.introduce` itself. Other built-in abilities, such as `NApp.health`, arrive as an
 /// [`Event::Request`]. Respond to them as to any unknown name, with the reason `no-processor`.

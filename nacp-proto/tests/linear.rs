@@ -30,11 +30,15 @@ const MAX_SLOWDOWN: u32 = 8;
 /// Differences below this are noise.
 const RESOLUTION: Duration = Duration::from_millis(5);
 
-fn cpu_time(work: impl FnOnce()) -> Duration {
+/// Returns the least of three runs. In a virtual machine, a thread's clock also runs while the host serves its page faults.
+fn cpu_time(work: impl Fn()) -> Duration {
     let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
-    let start = now();
-    work();
-    now() - start
+    let run = |_| {
+        let start = now();
+        work();
+        now() - start
+    };
+    (0..3).map(run).min().unwrap()
 }
 
 fn is_linear<I, O>(input: impl Fn(usize) -> I, run: impl Fn(&I) -> O) -> bool {

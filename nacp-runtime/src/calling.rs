@@ -1,6 +1,6 @@
 //! What this app sends, as encoded payloads, and the futures that wait for the outcomes. [`client`](crate::client) adds the types.
 
-pub(crate) mod call;
+pub(crate) mod job_handle;
 pub(crate) mod request;
 mod send;
 pub(crate) mod subscribe;

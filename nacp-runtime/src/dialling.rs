@@ -1,8 +1,8 @@
 //! Outgoing connections (specification, section 4.1).
 //!
-//! [`dial`] makes the attempts and reconnects, [`forever`] keeps a target online without end, and the [`dialler`] holds their state.
+//! [`connecting`] makes the attempts and reconnects, [`forever`] keeps a target online without end, and the [`dialler`] holds their state.
 
-pub(crate) mod dial;
+pub(crate) mod connecting;
 pub(crate) mod dialler;
 pub(crate) mod error;
 mod forever;

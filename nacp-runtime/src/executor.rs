@@ -9,7 +9,7 @@ pub(crate) mod dispatch;
 mod gate;
 pub(crate) mod pace;
 pub(crate) mod queue;
-pub(crate) mod run;
+pub(crate) mod run_state;
 pub(crate) mod scheduler;
 mod shared_task;
 pub(crate) mod start_order;
@@ -25,7 +25,7 @@ use nacp_link::Answer;
 use nacp_proto::Payload;
 
 use pace::Pace;
-use run::Run;
+use run_state::Run;
 use scheduler::Scheduler;
 
 /// The results of handlers that have returned.

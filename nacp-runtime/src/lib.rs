@@ -26,7 +26,7 @@ mod sync;
 
 #[doc(hidden)]
 pub use accepting::exposure::Exposure;
-pub use calling::call::Call;
+pub use calling::job_handle::Call;
 pub use calling::request::QueuedRequest;
 pub use calling::subscribe::EventStream;
 pub use client::address::IntoAppId;

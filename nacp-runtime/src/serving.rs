@@ -19,7 +19,7 @@ use nacp_link::{Answer, Node, Requested, RunningId, Undelivered, Wish};
 use nacp_proto::{Charge, Payload, Signal};
 
 use crate::clock::wall_clock;
-use crate::executor::run::{Owner, Run};
+use crate::executor::run_state::{Owner, Run};
 use crate::sync::wakes::Wakes;
 
 #[derive(Default)]

@@ -14,12 +14,12 @@ use bytes::Bytes;
 use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner, Written};
 use nacp_proto::Payload;
 
-use crate::calling::call::Call;
+use crate::calling::job_handle::Call;
 use crate::clock::now;
 use crate::driver::backstop::AckWait;
 use crate::driver::{Driver, Flush};
 use crate::executor::budget::poll_cooperate;
-use crate::executor::run::Run;
+use crate::executor::run_state::Run;
 use crate::pending::streams::Half;
 use crate::serving::invocation::Invocation;
 

@@ -114,7 +114,7 @@ fn a_closed_port_cannot_be_connected_to() {
 }
 
 #[test]
-fn a_silent_port_times_out_at_the_register_and_names_typescript_peers() {
+fn a_silent_port_times_out_at_the_register_and_names_nasdk_peers() {
     let address = server(stay_silent);
     expect(
         &address.to_string(),
@@ -123,7 +123,7 @@ fn a_silent_port_times_out_at_the_register_and_names_typescript_peers() {
             stage: "register",
             reason: "response-timeout",
             message: "no answer to the register within 2s",
-            hint: "TypeScript",
+            hint: "NASDK",
         },
     );
 }

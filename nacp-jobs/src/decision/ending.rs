@@ -163,11 +163,13 @@ impl Cause {
             FailureClass::NotFound => Self::NotFound,
             FailureClass::Expired => Self::Expired,
             FailureClass::Aborted => Self::Aborted,
+            FailureClass::Refused if why == Some("limit-reached") => Self::LimitReached,
+            FailureClass::Failed | FailureClass::Refused if failure.is(Failure::BAD_ARGUMENT) => {
+                Self::BadArgument
+            }
             FailureClass::Failed if failure.is_permanent() => Self::Permanent,
-            FailureClass::Refused if failure.is_permanent() => Self::BadArgument,
             FailureClass::Failed | FailureClass::Panicked => Self::Failed,
             FailureClass::Refused if is_declined(why, &failure) => Self::Declined,
-            FailureClass::Refused if why == Some("limit-reached") => Self::LimitReached,
             FailureClass::Refused if failure.is(ANSWER_LOST) => Self::AnswerLost,
             FailureClass::Refused => Self::Refused,
         }

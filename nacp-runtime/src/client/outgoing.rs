@@ -14,8 +14,8 @@ use serde::Serialize;
 
 use super::header_function::call_all;
 use super::route::{Balancer, Route};
-use crate::calling::call::Call;
-use crate::calling::call::nested::{Nesting, time_left, unless_abandoned};
+use crate::calling::job_handle::Call;
+use crate::calling::job_handle::nested::{Nesting, time_left, unless_abandoned};
 use crate::clock::{now, sleep_until};
 use crate::executor::budget::cooperate_on_error;
 use crate::serving::invocation::Invocation;

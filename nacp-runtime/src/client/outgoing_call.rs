@@ -10,7 +10,7 @@ use nacp_proto::{Payload, RequestKind};
 
 use super::outgoing::Outgoing;
 use super::route::{Balancer, BoxedCall};
-use crate::calling::call::nested::unless_abandoned;
+use crate::calling::job_handle::nested::unless_abandoned;
 use crate::executor::budget::cooperate_on_error;
 use crate::sync::mutex::Mutex;
 use crate::{QueuedRequest, RequestError};

@@ -7,7 +7,7 @@ use nacp_jobs::{JobOptions, Submission, is_key};
 use nacp_proto::{AppId, Payload, RequestKind, Text};
 
 use super::outgoing::{Outgoing, unsupported};
-use crate::calling::call::nested::Nesting;
+use crate::calling::job_handle::nested::Nesting;
 use crate::executor::budget::cooperate_on_error;
 use crate::{Call, Rejection, RequestError};
 

@@ -12,7 +12,7 @@ use nacp_proto::{AppId, AppIdError, Headers, Payload};
 
 use super::header_function::HeaderFunction;
 use crate::RequestError;
-use crate::calling::call::Call;
+use crate::calling::job_handle::Call;
 use crate::driver::Driver;
 
 /// The destination and the defaults of a client.

@@ -2,9 +2,9 @@
 
 pub(crate) mod attempt;
 pub(crate) mod backoff;
-pub(crate) mod forever;
 pub(crate) mod rests;
 pub(crate) mod round;
+pub(crate) mod standing_target;
 pub(crate) mod supplier;
 
 use std::sync::{Arc, Weak};
@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use attempt::{Attempt, Credentials};
-use forever::Forever;
+use standing_target::Forever;
 
 #[derive(Default)]
 pub(crate) struct Dialler {

@@ -9,12 +9,12 @@ use nacp_proto::AppId;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::dial::{Connecting, TERMINATED, Warnings, try_address};
+use super::connecting::{Connecting, TERMINATED, Warnings, try_address};
 use super::dialler::attempt::{Credentials, Dial};
 use super::dialler::backoff::{Backoff, random};
-use super::dialler::forever::Forever;
 use super::dialler::rests::Rests;
 use super::dialler::round::{Round, spread};
+use super::dialler::standing_target::Forever;
 use super::dialler::{Delays, Reconnector};
 use super::error::ConnectError;
 use super::reconnect::Reconnect;

@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 
 use super::{Driver, Flush};
 use crate::clock::{is_paused, now};
-use crate::executor::run::Run;
+use crate::executor::run_state::Run;
 use crate::executor::scheduler::{is_polled_again, requeue};
 use crate::executor::ticker::{Linger, TICK, Ticked};
 use crate::sync::mutex::Mutex;

@@ -10,7 +10,7 @@ use super::deferred::Deferred;
 use super::{Driver, State};
 use crate::accepting::accept;
 use crate::clock::{now, wall_clock_at};
-use crate::dialling::dial;
+use crate::dialling::connecting;
 use crate::events::observers::notices::Notice;
 use crate::hub::running;
 use crate::pending::streams::Half;
@@ -70,7 +70,7 @@ impl State {
         match event {
             Event::Settled { token, settlement } => {
                 if let Some(attempt) = self.dialler.settle(token) {
-                    dial::handle_settled(driver, self, attempt, &settlement, wakes);
+                    connecting::handle_settled(driver, self, attempt, &settlement, wakes);
                 }
                 self.pending.tokens.settle(token, settlement, wakes);
             }
@@ -118,7 +118,7 @@ impl State {
                     {
                         self.name_forever(now(), forever, &app);
                     }
-                    dial::spawn_dial(driver, id, &attempt);
+                    connecting::spawn_dial(driver, id, &attempt);
                 }
             }
             Event::Room(app) => wakes.wake(pending.senders.waker(&app)),

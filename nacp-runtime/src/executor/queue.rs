@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use nacp_proto::Payload;
 
 use super::pace::Pace;
-use super::run::Run;
+use super::run_state::Run;
 use super::scheduler::FIRST_POLL;
 use super::shared_task::MAX_MEMBERS;
 use super::watchdog::SECOND_REPORT_TICKS;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use nacp_proto::{AppId, Payload};
 
 use super::queue::{Queue, Queues, Request};
-use super::run::Run;
+use super::run_state::Run;
 use super::ticker::TICK;
 use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Host, SharedHandler};

@@ -76,6 +76,7 @@ impl Room {
 
     /// Charges a payload for as long as a response needs it, if the user has room for it.
     pub(super) fn pin(&self, payload: &Payload) -> Result<Charge, Problem> {
+        self.check_answer(payload.len() as u64)?;
         self.check_memory(payload.len() as u64)?;
         Ok(self.account.charge(payload.len() as u64))
     }
@@ -88,10 +89,7 @@ impl Room {
     ) -> Result<Vec<u8>, Problem> {
         self.convert(payload.len(), move |mut room| {
             json::write(&payload, &mut |bytes| {
-                if bytes > room.limit {
-                    let why = format!("its JSON has more than {} bytes", room.limit);
-                    return Err(Problem::answer_lost(why));
-                }
+                room.check_answer(bytes)?;
                 match room.check_memory(bytes) {
                     Err(shortage) if may_refuse => return Err(shortage),
                     // The node evicts only when it is driven, and a quiet server has no other input.
@@ -138,6 +136,16 @@ impl Room {
         }
         self.charge.resize(bytes);
         Ok(())
+    }
+
+    fn check_answer(&self, bytes: u64) -> Result<(), Problem> {
+        match bytes > self.limit {
+            true => Err(Problem::answer_lost(format!(
+                "it has more than {} bytes",
+                self.limit
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn check_size(&self, bytes: u64) -> Result<(), Problem> {

@@ -14,7 +14,7 @@ use tokio::time::interval;
 
 use crate::clock::now;
 use crate::driver::Driver;
-use crate::executor::run::Run;
+use crate::executor::run_state::Run;
 use crate::sync::mutex::Mutex;
 
 /// The interval of automatic publication.

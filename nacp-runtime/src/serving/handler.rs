@@ -19,7 +19,7 @@ use super::invocation::Invocation;
 use crate::clock::now;
 use crate::driver::Driver;
 use crate::executor::pace::{Pace, Polls, SLOW_POLL};
-use crate::executor::run::{Run, TimeSlice};
+use crate::executor::run_state::{Run, TimeSlice};
 use crate::executor::{DynHandler, SharedHandler};
 use crate::sync::mutex::Mutex;
 use crate::sync::per_caller::PerCaller;

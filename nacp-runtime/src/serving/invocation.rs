@@ -14,7 +14,7 @@ use super::responses::claim_response;
 use crate::clock::{now, sleep_until};
 use crate::driver::{Driver, Flush};
 use crate::executor::budget::{cooperate, cooperate_on_error};
-use crate::executor::run::{Input, Owner, Pass, Run, TimeSlice};
+use crate::executor::run_state::{Input, Owner, Pass, Run, TimeSlice};
 use crate::executor::scheduler::requeue;
 use crate::policy::admission::Attached;
 use crate::sync::waiters::delivered;

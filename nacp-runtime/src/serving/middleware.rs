@@ -16,7 +16,7 @@ use super::invocation::Invocation;
 use crate::HandlerError;
 use crate::driver::Driver;
 use crate::executor::SharedHandler;
-use crate::executor::run::{Pass, Run};
+use crate::executor::run_state::{Pass, Run};
 
 type Handled = Result<Payload, HandlerError>;
 

@@ -7,7 +7,7 @@ use nacp_proto::Payload;
 
 use crate::driver::{Driver, Flush};
 use crate::events::emit::emit_response;
-use crate::executor::run::Run;
+use crate::executor::run_state::Run;
 use crate::executor::scheduler::Scheduler;
 use crate::executor::{Answers, Host};
 

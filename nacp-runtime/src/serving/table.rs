@@ -9,7 +9,7 @@ use nacp_link::{Answer, Requested};
 use nacp_proto::{Decl, Entry, Payload, RequestKind, Text};
 
 use crate::executor::pace::Pace;
-use crate::executor::run::Run;
+use crate::executor::run_state::Run;
 use crate::executor::{DynHandler, SharedHandler};
 
 pub(crate) struct Handlers<H> {

@@ -152,7 +152,7 @@ async fn a_result_is_limited_as_json_too() {
         .send()
         .await
         .problem(500, "answer-lost");
-    let detail = "cannot encode the answer: its JSON has more than 2097152 bytes";
+    let detail = "cannot encode the answer: it has more than 2097152 bytes";
     assert_eq!(problem["detail"], detail);
 }
 
@@ -211,6 +211,29 @@ async fn results_that_grow_as_json_and_are_never_read_stay_within_the_memory_lim
             .await
             .unwrap();
         assert!(site.app.info().memory < MAX);
+    }
+}
+
+#[tokio::test]
+async fn a_retained_outcome_that_no_repeat_would_change_asks_for_no_retry() {
+    let large = async |_: nacp::JobContext, (): ()| Ok::<_, HandlerError>("x".repeat(14 * MIB));
+    let limit = async |_: nacp::JobContext, (): ()| {
+        Err::<(), _>(HandlerError::custom("limit-reached", nacp::Payload::null()))
+    };
+    let site = Site::start(|it| {
+        it.job("large", large)
+            .job("limit", limit)
+            .memory_max(16 * MIB as u64)
+    })
+    .await;
+    for (name, status, reason) in [
+        ("large", 500, "answer-lost"),
+        ("limit", 409, "limit-reached"),
+    ] {
+        let post = site.post(name, "").header("idempotency-key", "a");
+        post.send().await.problem(status, reason);
+        let get = site.request("GET", &format!("/api/{name}?key=a"));
+        get.send().await.problem(status, reason);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the end of an attempt costs its job and its worker (specification, 16.3.9 to 16.3.11). A job pays only for what it did.
+//! Whether a job is retried: what the end of an attempt costs its job and its worker (specification, 16.3.9 to 16.3.11). A job pays only for what it did.
 
 use std::time::Duration;
 

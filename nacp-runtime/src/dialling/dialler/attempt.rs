@@ -9,7 +9,7 @@ use nacp_net::{Channel, Stages, Target};
 use nacp_proto::Payload;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::forever::Forever;
+use super::standing_target::Forever;
 use super::supplier::Supplier;
 use crate::dialling::error::ConnectError;
 use crate::dialling::reconnect::Reconnect;

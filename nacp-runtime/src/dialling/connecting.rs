@@ -17,9 +17,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::dialler::attempt::{Attempt, Credentials, Dial};
 use super::dialler::backoff::{Backoff, random};
-use super::dialler::forever::Renewal;
 use super::dialler::rests::Rests;
 use super::dialler::round::{Round, Turn, spread};
+use super::dialler::standing_target::Renewal;
 use super::dialler::{Delays, Reconnector};
 use super::error::ConnectError;
 use super::reconnect::Reconnect;
