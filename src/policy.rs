@@ -13,10 +13,10 @@ use crate::auth::{Applicant, Decision, RegisterPolicy};
 
 /// # Changing the user
 impl NApp {
-    /// Reconnects to every app that this one has dialled, with the credential that [`auth_with`](Builder::auth_with) or
+    /// Reconnects to every app that this one has dialled, with the credential that [`auth_with`](crate::Builder::auth_with) or
     /// [`http_headers_with`](crate::Connect::http_headers_with) returns now. Call it after each login and logout.
     ///
-    /// At a server that [isolates its users](Builder::isolate_users), everything resumes if the user is the same. Otherwise the earlier
+    /// At a server that [isolates its users](crate::Builder::isolate_users), everything resumes if the user is the same. Otherwise the earlier
     /// requests, watches and subscriptions fail with [`UserChanged`](crate::Undelivered::UserChanged). Later ones wait for the new
     /// connection, and fail in the same way if this is called again first. Any other server receives all of them as the new user.
     ///
@@ -50,7 +50,7 @@ impl NApp {
     /// The jobs of a disconnected app continue, and its queued ones still start. To stop them, use
     /// [`revise_rights`](Self::revise_rights) and, for keyed jobs, [`steer`](Self::steer).
     ///
-    /// A new [`Admission`] replaces the connection's expiry and value. If it has expired or names another principal, the
+    /// A new [`Admission`](crate::auth::Admission) replaces the connection's expiry and value. If it has expired or names another principal, the
     /// connection is closed too, and in the latter case the link is dropped.
     ///
     /// # Cancel safety

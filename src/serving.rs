@@ -25,7 +25,7 @@
 //! A handler may compute or block. While the runtime has a free worker thread, that thread takes over the app's I/O and timers
 //! within about 10 ms. Otherwise they wait until a handler yields, so call [`pause_point`](crate::JobContext::pause_point)
 //! regularly in a job, and move a step that can take seconds to [`spawn_blocking`](tokio::task::spawn_blocking) or
-//! [`block_in_place`](tokio::task::block_in_place). Peers disconnect an app that is silent for their ACK timeout.
+//! `block_in_place`. Peers disconnect an app that is silent for their ACK timeout.
 //!
 //! Short ability calls that arrive together share a task for about 10 ms at most, even if one of them blocks. Tokio cannot
 //! move one of your own tasks that a handler has just woken off its thread, unless the handler uses `block_in_place`.

@@ -45,7 +45,7 @@ pub const RETRY: &str = "NApp.retry";
 pub const QUEUES: &str = "NApp.queues";
 /// Submits many jobs to a hub. The argument is made by an [`Upload`](crate::Upload).
 pub const ADD: &str = "NApp.add";
-/// As [`HISTORY`], for a query that an earlier hub would misread. See [`history`].
+/// As [`HISTORY`], for a query that an earlier hub would misread. See [`history()`].
 pub const FIND: &str = "NApp.find";
 /// Lists a hub's jobs with their values: a [`JobQuery`] returns a [`ResultPage`](crate::ResultPage).
 pub const RESULTS: &str = "NApp.results";

@@ -240,7 +240,7 @@ impl Driver {
             .spawn_wakeable(Box::pin(self.tasks.track_future(task)));
     }
 
-    /// Completes [`Invocation::draining`].
+    /// Completes [`Invocation::draining`](crate::Invocation::draining).
     fn announce_drain(&self) {
         self.is_draining.store(true, Ordering::SeqCst);
         self.calls_changed.notify_waiters();

@@ -121,7 +121,7 @@ impl Builder {
     }
 
     /// Allows sending credentials and HTTP headers over unencrypted connections to other machines.
-    /// By default, [`connect`](NApp::connect) fails instead.
+    /// By default, [`connect`](crate::NApp::connect) fails instead.
     pub const fn expose_auth(mut self) -> Self {
         self.options.exposes_auth = true;
         self

@@ -36,8 +36,8 @@ forwarded! {
     ///
     /// Above the [grace period](Self::reconnect_grace), a short outage can lose messages. See [`metered`](Self::metered).
     heartbeat_interval: Option<Duration>;
-    /// Sets how long subscribing, unsubscribing and [`disconnect`](NApp::disconnect) wait for a
-    /// response, and how long [`terminate`](NApp::terminate) waits in total. Default 10 s; must not
+    /// Sets how long subscribing, unsubscribing and [`disconnect`](crate::NApp::disconnect) wait for a
+    /// response, and how long [`terminate`](crate::NApp::terminate) waits in total. Default 10 s; must not
     /// be zero.
     response_timeout: Duration;
     /// Sets how long an inbound connection has to register before it is closed. Default 5 s. Before that, TLS and the

@@ -14,9 +14,9 @@ use crate::{AbilityContext, HandlerError, Handlers, JobContext};
 
 /// # Serving
 impl Builder {
-    /// Adds an address to listen on for the app's lifetime. See [`Sockets`] for the syntax.
+    /// Adds an address to listen on for the app's lifetime. See [`Sockets`](crate::connection::Sockets) for the syntax.
     ///
-    /// Port 0 picks a free port, which [`NApp::listen_addrs`] returns. Without a policy, a Unix
+    /// Port 0 picks a free port, which [`NApp::listen_addrs`](crate::NApp::listen_addrs) returns. Without a policy, a Unix
     /// socket is accessible only to the same user.
     #[doc(alias = "bind")]
     pub fn listen(mut self, address: impl ToString) -> Self {
@@ -30,7 +30,7 @@ impl Builder {
         self
     }
 
-    /// Runs [middleware](crate::middleware) around every handler of the app, also those that are [added later](NApp::add_handlers).
+    /// Runs [middleware](crate::middleware) around every handler of the app, also those that are [added later](crate::NApp::add_handlers).
     #[doc(alias("middleware", "interceptor", "layer"))]
     pub fn wrap<Fut>(mut self, function: impl Fn(Incoming) -> Fut + Send + Sync + 'static) -> Self
     where

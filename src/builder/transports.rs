@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_link::Config;
 use nacp_transport_tcp::Options;
 
 use super::Builder;
@@ -38,7 +37,7 @@ impl Builder {
     /// Takes a WebSocket client's address from `X-Forwarded-For` if the connection comes from one of these reverse proxies.
     /// Policies, per-source limits and refusal logs then use that address. By default no proxy is trusted.
     ///
-    /// This also covers [`NApp::accept`] and a custom transport, if the channel has its address and headers.
+    /// This also covers [`NApp::accept`](crate::NApp::accept) and a custom transport, if the channel has its address and headers.
     #[cfg(feature = "ws")]
     pub fn trusted_proxies(mut self, proxies: impl IntoIterator<Item = nacp_net::IpRange>) -> Self {
         self.trusted_proxies = proxies.into_iter().collect();
@@ -117,7 +116,7 @@ impl Builder {
     #[cfg(feature = "deflate")]
     #[doc(alias("compression", "deflate", "gzip", "zlib"))]
     pub fn compress(self) -> Self {
-        self.config(Config::compress)
+        self.config(nacp_link::Config::compress)
     }
 
     /// Never sends a request to a second process, as when a reconnect reaches another replica behind a proxy, or a restarted server.

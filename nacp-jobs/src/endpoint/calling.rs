@@ -18,7 +18,7 @@ impl Endpoint {
     ///
     /// # Errors
     ///
-    /// As [`Node::request`]. Nothing is left behind.
+    /// As [`Node::request`](nacp_link::Node::request). Nothing is left behind.
     pub fn submit(&mut self, now: Instant, submission: &Submission) -> Result<CallId, Refused> {
         self.submit_since(now, now, submission)
     }
@@ -97,11 +97,11 @@ impl Endpoint {
         self.caller.get().signal(&mut self.io, call, signal, token)
     }
 
-    /// Signals one request, as [`Node::signal`] does. It may be a request to this app's own hub.
+    /// Signals one request, as [`Node::signal`](nacp_link::Node::signal) does. It may be a request to this app's own hub.
     ///
     /// # Errors
     ///
-    /// As [`Node::signal`].
+    /// As [`Node::signal`](nacp_link::Node::signal).
     pub fn signal_request(
         &mut self,
         now: Instant,

@@ -105,7 +105,7 @@ impl Node {
     /// It works with heartbeats disabled, and never takes the link offline.
     ///
     /// Nothing is sent unless the link is online. An unacknowledged probe suppresses further ones for up to
-    /// [`Config::ack_timeout`], except while a transfer on the route may be delaying it.
+    /// [`Config::ack_timeout`](crate::Config::ack_timeout), except while a transfer on the route may be delaying it.
     pub fn probe(&mut self, now: Instant, app: &AppId) {
         self.out.set_now(now);
         if let Some((_, link)) = self.links.find_mut(app)
@@ -115,7 +115,7 @@ impl Node {
         }
     }
 
-    /// Sends an app its next heartbeat now, so that a silent link goes offline after [`Config::ack_timeout`].
+    /// Sends an app its next heartbeat now, so that a silent link goes offline after [`Config::ack_timeout`](crate::Config::ack_timeout).
     ///
     /// Nothing is sent if the link is not online, a heartbeat is unanswered, or heartbeats are disabled.
     pub fn check_link(&mut self, now: Instant, app: &AppId) {
@@ -145,8 +145,8 @@ impl Node {
         times.max().unwrap_or_default()
     }
 
-    /// Reports a change of network. Each connection must then answer a heartbeat within [`Config::takeover_probe`], or three of its
-    /// round trips if that is longer, up to [`Config::ack_timeout`]. If `takeover_probe` is zero, this acts as [`check_link`](Self::check_link).
+    /// Reports a change of network. Each connection must then answer a heartbeat within [`Config::takeover_probe`](crate::Config::takeover_probe), or three of its
+    /// round trips if that is longer, up to [`Config::ack_timeout`](crate::Config::ack_timeout). If `takeover_probe` is zero, this acts as [`check_link`](Self::check_link).
     pub fn handle_network_changed(&mut self, now: Instant) {
         self.out.set_now(now);
         let connected = self

@@ -123,7 +123,7 @@ impl Node {
     }
 
     /// Returns the bytes that count against [`memory_max`](Self::memory_max) now, without the arguments that handlers have decoded
-    /// and those of keyed jobs. [`NodeInfo::memory`] includes them.
+    /// and those of keyed jobs. [`NodeInfo::memory`](crate::NodeInfo::memory) includes them.
     pub fn memory_used(&self) -> u64 {
         self.memory.used()
     }

@@ -95,7 +95,7 @@ impl Node {
         self.close_for(id, "handshake-timeout");
     }
 
-    /// Reports that a connection has ended. Optional after [`Transmit::Close`]. `fault` is the
+    /// Reports that a connection has ended. Optional after [`Transmit::Close`](crate::Transmit::Close). `fault` is the
     /// reason code if the transport closed it for a protocol error.
     pub fn handle_disconnected(&mut self, now: Instant, peer: PeerId, fault: Option<&'static str>) {
         self.out.set_now(now);

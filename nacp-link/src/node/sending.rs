@@ -80,7 +80,7 @@ impl Node {
     /// Calls an ability or starts a job at another app.
     ///
     /// Returns the request's id. The token settles exactly once, with the response or a delivery
-    /// failure. A job's progress updates arrive before that, as [`Event::Process`].
+    /// failure. A job's progress updates arrive before that, as [`Event::Process`](crate::Event::Process).
     ///
     /// When its timeout expires, a request is neither sent nor replayed any more. If it was already sent it may still
     /// be handled, and its response is discarded.
@@ -126,7 +126,7 @@ impl Node {
     }
 
     /// As [`abandon`](Self::abandon). If it is an ability call that has been transmitted, a native app also gets
-    /// [`Event::Abandoned`] (specification, section 8.4).
+    /// [`Event::Abandoned`](crate::Event::Abandoned) (specification, section 8.4).
     pub fn abandon_call(&mut self, now: Instant, to: &AppId, id: &MessageId) {
         self.with_link(now, to, |link, out| link.abandon_call(id, out));
     }
@@ -162,7 +162,7 @@ impl Node {
     /// two processes that share an app id, as replicas behind a proxy do (specification, 11.3).
     ///
     /// A transmitted request is still replayed to the session that may have received it. At any other it settles as
-    /// [`Undelivered::SessionLost`] without [`Event::Unstarted`], since it may have run. Its queued signals fail with it. A
+    /// [`Undelivered::SessionLost`] without [`Event::Unstarted`](crate::Event::Unstarted), since it may have run. Its queued signals fail with it. A
     /// request that was never transmitted goes to the new session.
     pub const fn enable_at_most_once(&mut self) {
         self.out.sends_at_most_once = true;
@@ -201,7 +201,7 @@ impl Node {
         self.links.of(app)?.segment_limits()
     }
 
-    /// Sends a segment of a stream, which the app receives as [`Event::Segment`] (specification, 17.2). It evicts nothing, and
+    /// Sends a segment of a stream, which the app receives as [`Event::Segment`](crate::Event::Segment) (specification, 17.2). It evicts nothing, and
     /// the caller keeps to the [limits](Self::segment_limits). The token settles on the ACK, which may wait 1 ms unless `is_urgent`.
     ///
     /// # Errors
@@ -227,7 +227,7 @@ impl Node {
         self.with_link(now, to, |link, out| link.withdraw_segment(id, out));
     }
 
-    /// Subscribes to another app's bus. The token settles with the response; events arrive as [`Event::Notified`].
+    /// Subscribes to another app's bus. The token settles with the response; events arrive as [`Event::Notified`](crate::Event::Notified).
     ///
     /// # Errors
     /// As [`request`](Self::request).
@@ -294,7 +294,7 @@ impl Node {
         self.update_or_defer(is_small);
     }
 
-    /// Exempts a running request from [`Config::max_requests`] because another limit bounds it, or counts it again. Its
+    /// Exempts a running request from [`Config::max_requests`](crate::Config::max_requests) because another limit bounds it, or counts it again. Its
     /// memory stays accounted.
     pub fn set_exempt(&mut self, running: &RunningId, is_exempt: bool) {
         let link = self.links.get_mut(running.link);

@@ -22,7 +22,7 @@ impl Node {
     ///
     /// The token settles as [`Settlement::Connected`] or [`Settlement::DialFailed`]. `auth` goes out with
     /// the register, but never to an unnamed target. Returns a new attempt, whose connections
-    /// [`Event::Dial`] asks for; `None` if one is under way, or nothing is left to do.
+    /// [`Event::Dial`](crate::Event::Dial) asks for; `None` if one is under way, or nothing is left to do.
     pub fn connect(
         &mut self,
         now: Instant,

@@ -16,7 +16,7 @@ impl Node {
     /// Gives each admitted link a [`UserId`], asks the permissions about that, and sends each app the `hash` of its user.
     ///
     /// Call it before the first connection. It implies [`enable_terms`](Self::enable_terms). Without
-    /// [`Admittance::Ask`], an app that connects has no user, and may do nothing.
+    /// [`Admittance::Ask`](crate::Admittance::Ask), an app that connects has no user, and may do nothing.
     pub fn isolate_users(&mut self, hash: fn(&UserId) -> [u8; 16]) {
         Arc::make_mut(&mut self.config).user_hash = Some(hash);
         self.enable_terms();
