@@ -429,9 +429,12 @@ impl Link {
         self.outbound.len() > 1 && own.max(unwritten) > 1
     }
 
-    /// Returns whether nothing depends on the link.
+    /// Returns whether nothing depends on the link. A visit's client may still be sending or reading.
     pub(crate) fn is_idle(&self) -> bool {
-        self.calls.is_empty() && self.outbound.len() == 0 && self.inbound.is_empty()
+        !self.is_visit()
+            && self.calls.is_empty()
+            && self.outbound.len() == 0
+            && self.inbound.is_empty()
     }
 
     #[expect(deprecated, reason = "fills the fields of 0.1")]

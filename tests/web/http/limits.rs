@@ -238,6 +238,18 @@ async fn a_retained_outcome_that_no_repeat_would_change_asks_for_no_retry() {
 }
 
 #[tokio::test]
+async fn a_result_that_is_being_read_keeps_its_link_at_the_limit() {
+    let site = Site::start(|it| with_text(it).config(|it| it.max_links(1))).await;
+    let connection = site.post("text", 32 * MIB).start().await;
+    within("the response", connection.peek(&mut [0]))
+        .await
+        .unwrap();
+    let newcomer = site.post("text", 1).user("bob").send().await;
+    newcomer.problem(503, "limit-reached");
+    assert_eq!(Response::read(connection).await.body.len(), 32 * MIB + 2);
+}
+
+#[tokio::test]
 async fn a_shed_job_starts_when_it_is_repeated() {
     let is_busy = AtomicBool::new(true);
     let shed_once = move |request: Incoming| {
