@@ -163,13 +163,13 @@ impl Cause {
             FailureClass::NotFound => Self::NotFound,
             FailureClass::Expired => Self::Expired,
             FailureClass::Aborted => Self::Aborted,
-            FailureClass::Refused if why == Some("limit-reached") => Self::LimitReached,
-            FailureClass::Failed | FailureClass::Refused if failure.is(Failure::BAD_ARGUMENT) => {
-                Self::BadArgument
-            }
+            // A handler that has run may have passed on the error of another request, so `retry` repeats it.
+            FailureClass::Failed if failure.is(Failure::BAD_ARGUMENT) => Self::Failed,
             FailureClass::Failed if failure.is_permanent() => Self::Permanent,
             FailureClass::Failed | FailureClass::Panicked => Self::Failed,
             FailureClass::Refused if is_declined(why, &failure) => Self::Declined,
+            FailureClass::Refused if why == Some("limit-reached") => Self::LimitReached,
+            FailureClass::Refused if failure.is(Failure::BAD_ARGUMENT) => Self::BadArgument,
             FailureClass::Refused if failure.is(ANSWER_LOST) => Self::AnswerLost,
             FailureClass::Refused => Self::Refused,
         }
@@ -188,4 +188,25 @@ pub(crate) const fn is_transient(reason: Undelivered) -> bool {
         Cause::of_loss(reason),
         Cause::Absent | Cause::SessionLost | Cause::Evicted
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_argument_is_an_ordinary_failure_once_the_handler_has_run() {
+        for (why, kind, cause) in [
+            (
+                "processor-rejected",
+                Failure::BAD_ARGUMENT,
+                Cause::BadArgument,
+            ),
+            ("processor-failed", Failure::BAD_ARGUMENT, Cause::Failed),
+            ("processor-failed", Failure::PERMANENT, Cause::Permanent),
+        ] {
+            let payload = Payload::new(&Failure::new("").of_kind(kind)).unwrap();
+            assert_eq!(Cause::of_error(Some(why), &payload), cause, "{why} {kind}");
+        }
+    }
 }
