@@ -124,8 +124,9 @@ struct Route {
 
 impl Route {
     fn new(app: &NApp) -> Result<Arc<Self>, RouteError> {
-        let exposure = app.driver().exposure();
-        if !exposure.has_policy && !exposure.admits_everybody {
+        let options = app.driver().options();
+        let exposure = &options.exposure;
+        if !options.has_policy() && !exposure.admits_everybody {
             return Err(RouteError::NoPolicy);
         }
         if exposure.is_open_hub {

@@ -73,7 +73,7 @@ impl NApp {
         &self,
         tls: crate::connection::Tls,
     ) -> Result<(), crate::connection::TlsError> {
-        let exposure = self.driver().exposure();
+        let exposure = &self.driver().options().exposure;
         if exposure.has_custom_transport {
             return Err(crate::connection::TlsError::Config(
                 "the app has a custom transport".into(),

@@ -32,7 +32,6 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::accepting::exposure::Exposure;
 use crate::accepting::refusals::Refusals;
 use crate::client::Route;
 use crate::clock::now;
@@ -230,8 +229,8 @@ impl Driver {
 
     /// Internal to this workspace, and not covered by semantic versioning.
     #[doc(hidden)]
-    pub const fn exposure(&self) -> &Exposure {
-        &self.options.exposure
+    pub const fn options(&self) -> &Options {
+        &self.options
     }
 
     /// Spawns a task that termination waits for.

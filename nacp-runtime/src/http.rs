@@ -1,6 +1,7 @@
 //! The short-lived link in memory that carries one HTTP request (specification, section 21).
 
 mod room;
+mod turns;
 
 use std::io;
 use std::pin::pin;
@@ -19,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::driver::Driver;
-use room::Room;
+use room::{Room, check_size};
 
 /// The bytes that the link's pipe holds, and those of a response that are handed to the HTTP server at once.
 const CHUNK: usize = 64 << 10;
@@ -170,12 +171,12 @@ impl Visit {
 
     /// Converts a result, a progress update or an error's value, within the link's limits.
     pub async fn json_of(&mut self, payload: Payload) -> Result<Vec<u8>, Problem> {
-        let room = self.room(self.max_result_bytes);
         // What has not passed the link is the job's own copy, which may be replaced or evicted while this waits for its turn.
         let _charge = match self.visitor.has_requested() {
             true => None,
-            false => Some(room.pin(&payload)?),
+            false => Some(self.room(self.max_result_bytes).pin(&payload)?),
         };
+        let room = self.room(self.max_result_bytes);
         let writing = room.write(payload, self.visitor.is_repeatable());
         tokio::select! {
             biased;
@@ -185,7 +186,12 @@ impl Visit {
     }
 
     fn room(&self, limit: u64) -> Room {
-        Room::new(&self.driver, self.visitor.app(), &self.account, limit)
+        Room::new(
+            &self.driver,
+            self.visitor.app(),
+            self.account.charge(0),
+            limit,
+        )
     }
 
     /// Serves the link until it is dropped. A shutdown does not count, since it is no reason to give a response up.
@@ -255,10 +261,7 @@ impl Visit {
         while let Some(message) = self.visitor.poll_transmit() {
             let encoded = message.encode();
             // A number can take more bytes in CBOR than in JSON, and the envelope counts too.
-            let (bytes, limit) = (encoded.len() as u64, self.max_message_bytes);
-            if bytes > limit {
-                return Err(Problem::too_large(bytes, limit));
-            }
+            check_size(encoded.len() as u64, self.max_message_bytes)?;
             // The receiver reports a connection that has closed.
             _ = self.sender.queue(Lane::Bulk, encoded);
         }

@@ -75,9 +75,11 @@ async fn serve(
     let name = request::name(request.uri());
     restore_uri(&mut request);
     let remote = remote_of(&request);
-    let checked = route.check(&request, remote);
+    let checked = request::check_site(request.headers())
+        .inspect_err(|why| route.app.driver().report_refusal(remote, why))
+        .and_then(|()| route.check(&request, remote));
     let checked = checked.map_err(|why| Problem::new(403, "forbidden", why.to_string()))?;
-    let forwarded = &route.app.driver().exposure().forwarded_headers;
+    let forwarded = &route.app.driver().options().exposure.forwarded_headers;
     let head = Head::read(name?, &request, forwarded)?;
     let remote = remote.unwrap_or_else(|| {
         route.warning.call_once(|| {

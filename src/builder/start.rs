@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node};
 use nacp_proto::{AppId, AppIdError, Entry, PayloadError};
-use nacp_runtime::{Driver, Exposure, ReservedId, cooperate, now, wall_clock};
+use nacp_runtime::{Driver, ReservedId, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use thiserror::Error;
 
@@ -131,9 +131,9 @@ impl Builder {
         let exposure = &mut options.exposure;
         exposure.is_open_hub = is_open_hub(&node, &self.hub_jobs);
         exposure.separates_users = self.isolates_users || node.config().permissions().is_some();
-        check_listeners(exposure, &listeners)?;
-        if exposure.has_policy
-            && !exposure.separates_users
+        check_listeners(&options, &listeners)?;
+        if options.has_policy()
+            && !options.exposure.separates_users
             && self.hub.is_none()
             && !node.is_gateway()
         {
@@ -189,12 +189,12 @@ fn complete(
     max_message_bytes: Option<u64>,
 ) -> Config {
     let mut config = config.longest_backoff(options.reconnect.raised_longest().unwrap_or_default());
+    let has_policy = options.has_policy();
     let exposure = &mut options.exposure;
-    exposure.has_policy = options.policy.is_some() || options.admission_policy.is_some();
-    if exposure.has_policy {
+    if has_policy {
         config = config.admittance(Admittance::Ask);
     }
-    let sockets = std::mem::take(&mut exposure.sockets).unix_world_accessible(exposure.has_policy);
+    let sockets = std::mem::take(&mut exposure.sockets).unix_world_accessible(has_policy);
     exposure.sockets = sockets.options(|it| following(it, &config, max_message_bytes));
     if !exposure.has_custom_transport {
         options.transport = Arc::new(exposure.sockets.clone());
@@ -211,9 +211,13 @@ fn is_open_hub(node: &Node, jobs: &[Entry]) -> bool {
     jobs.iter().any(is_open)
 }
 
-fn check_listeners(exposure: &Exposure, listeners: &[Box<dyn Listener>]) -> Result<(), StartError> {
+fn check_listeners(
+    options: &nacp_runtime::Options,
+    listeners: &[Box<dyn Listener>],
+) -> Result<(), StartError> {
+    let exposure = &options.exposure;
     match beyond_loopback(listeners) {
-        Some(address) if !exposure.has_policy && !exposure.admits_everybody => {
+        Some(address) if !options.has_policy() && !exposure.admits_everybody => {
             Err(StartError::Open { address })
         }
         Some(address) if exposure.is_open_hub => Err(StartError::OpenHub { address }),

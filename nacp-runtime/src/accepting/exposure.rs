@@ -15,9 +15,7 @@ pub struct Exposure {
     pub has_custom_transport: bool,
     /// The headers of an HTTP request that its handler receives, in lower case.
     pub forwarded_headers: Vec<String>,
-    /// Whether it authenticates apps.
-    pub has_policy: bool,
-    /// Whether it may be exposed without that.
+    /// Whether it may be exposed without a policy.
     pub admits_everybody: bool,
     /// Whether it has isolated users or permissions.
     pub separates_users: bool,

@@ -91,6 +91,14 @@ impl Options {
             .map(|it| (it.local_address(), it.local_addr()));
         self.listening = addresses.collect();
     }
+
+    /// Returns whether the app authenticates others.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub const fn has_policy(&self) -> bool {
+        self.policy.is_some() || self.admission_policy.is_some()
+    }
 }
 
 impl fmt::Debug for Options {

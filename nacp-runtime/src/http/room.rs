@@ -1,55 +1,41 @@
 //! Buffers and converts the bodies of a visit within its link's limits (specification, 21.1.4 and 21.1.5).
 
-use std::num::NonZero;
-use std::sync::{Arc, LazyLock};
-use std::thread::available_parallelism;
+use std::sync::Arc;
 
 use nacp_jobs::http::{Problem, json};
 use nacp_link::UserId;
-use nacp_proto::{Account, AppId, Charge, Payload};
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
+use nacp_proto::{AppId, Charge, Payload};
 use tokio_util::sync::CancellationToken;
 
 use super::CHUNK;
+use super::turns::TURNS;
 use crate::driver::Driver;
-use crate::sync::mutex::Mutex;
-use crate::sync::per_caller::PerCaller;
-
-/// More large conversions at once would finish no sooner, and would take the cores from the runtime's threads.
-static CORES: LazyLock<Semaphore> =
-    LazyLock::new(|| Semaphore::new(available_parallelism().map_or(1, NonZero::get)));
-
-/// Each user waits for a core with one conversion at a time, so that its others delay nobody else.
-static TURNS: LazyLock<Mutex<PerCaller<tokio::sync::Mutex<()>>>> = LazyLock::new(Mutex::default);
 
 /// The memory of one body, in either direction.
 pub(super) struct Room {
     driver: Arc<Driver>,
     app: AppId,
-    account: Account,
     charge: Charge,
     /// The most bytes of each form.
     limit: u64,
-    /// Cancelled when nobody waits for the conversion any more.
-    abandoned: Option<CancellationToken>,
+    /// Cancelled when the future of a running conversion is dropped.
+    abandoned: CancellationToken,
 }
 
 impl Room {
-    pub(super) fn new(driver: &Arc<Driver>, app: &AppId, account: &Account, limit: u64) -> Self {
+    pub(super) fn new(driver: &Arc<Driver>, app: &AppId, charge: Charge, limit: u64) -> Self {
         Self {
             driver: Arc::clone(driver),
             app: app.clone(),
-            account: account.clone(),
-            charge: account.charge(0),
+            charge,
             limit,
-            abandoned: None,
+            abandoned: CancellationToken::new(),
         }
     }
 
     /// Fails if a request's body may not have so many bytes.
     pub(super) fn check_body(&self, bytes: u64) -> Result<(), Problem> {
-        self.check_size(bytes)?;
+        check_size(bytes, self.limit)?;
         self.check_memory(bytes)
     }
 
@@ -64,7 +50,7 @@ impl Room {
         self.convert(body.len(), move |mut room| {
             let argument = json::read(&body, &mut |bytes| {
                 let both = body.len() as u64 + bytes;
-                room.check_size(bytes)?;
+                check_size(bytes, room.limit)?;
                 room.check_memory(both)?;
                 room.resize(both)
             })?;
@@ -74,11 +60,13 @@ impl Room {
         .await
     }
 
-    /// Charges a payload for as long as a response needs it, if the user has room for it.
-    pub(super) fn pin(&self, payload: &Payload) -> Result<Charge, Problem> {
-        self.check_answer(payload.len() as u64)?;
-        self.check_memory(payload.len() as u64)?;
-        Ok(self.account.charge(payload.len() as u64))
+    /// Charges a payload that a response needs, if the user has room for it. The returned charge is that of the payload.
+    pub(super) fn pin(mut self, payload: &Payload) -> Result<Charge, Problem> {
+        let bytes = payload.len() as u64;
+        self.check_answer(bytes)?;
+        self.check_memory(bytes)?;
+        self.resize(bytes)?;
+        Ok(self.charge)
     }
 
     /// Converts what a response carries. `may_refuse`: the client can ask for it again, if memory is short now.
@@ -104,7 +92,7 @@ impl Room {
 
     /// Runs the conversion of so many bytes. A large one can take seconds, for which it must not hold a thread of the runtime.
     async fn convert<T: Send + 'static>(
-        mut self,
+        self,
         bytes: usize,
         conversion: impl FnOnce(Self) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
@@ -112,26 +100,15 @@ impl Room {
             return conversion(self);
         }
         let user = self.driver.lock().node().user_of(&self.app).cloned();
-        let turn = TURNS
-            .lock()
-            .get(user.as_ref().map_or(&self.app, UserId::as_app_id));
-        let permits = (turn.lock_owned().await, CORES.acquire().await);
-        let _waiting = self.abandoned.get_or_insert_default().clone().drop_guard();
-        let converted = spawn_blocking(move || {
-            let _permits = permits;
-            conversion(self)
-        });
+        let user = user.as_ref().map_or(&self.app, UserId::as_app_id).clone();
+        let converted = TURNS.run(&user, self.abandoned.clone(), move || conversion(self));
         let cancelled =
             |why| Problem::new(500, "peer-gone", format!("the server has stopped: {why}"));
         converted.await.map_err(cancelled)?
     }
 
     fn resize(&mut self, bytes: u64) -> Result<(), Problem> {
-        if self
-            .abandoned
-            .as_ref()
-            .is_some_and(CancellationToken::is_cancelled)
-        {
+        if self.abandoned.is_cancelled() {
             return Err(Problem::unavailable("the client has left"));
         }
         self.charge.resize(bytes);
@@ -144,13 +121,6 @@ impl Room {
                 "it has more than {} bytes",
                 self.limit
             ))),
-            false => Ok(()),
-        }
-    }
-
-    fn check_size(&self, bytes: u64) -> Result<(), Problem> {
-        match bytes > self.limit {
-            true => Err(Problem::too_large(bytes, self.limit)),
             false => Ok(()),
         }
     }
@@ -168,5 +138,13 @@ impl Room {
             .node()
             .memory_shortage(&self.app, uncharged);
         shortage.map_or(Ok(()), |why| Err(Problem::unavailable(why)))
+    }
+}
+
+/// Fails if a request has more than `limit` bytes, in any of its forms.
+pub(super) fn check_size(bytes: u64, limit: u64) -> Result<(), Problem> {
+    match bytes > limit {
+        true => Err(Problem::too_large(bytes, limit)),
+        false => Ok(()),
     }
 }

@@ -113,10 +113,12 @@ async fn a_page_of_another_site_is_refused_unless_it_is_listed() {
             response.problem(403, "forbidden");
         }
     }
+    logs::capture();
     for site in ["cross-site", "same-site"] {
         let embedded = state().header("sec-fetch-site", site).send().await;
         embedded.problem(403, "forbidden");
     }
+    assert_eq!(logs::count_logged("another site has embedded"), 1);
     assert_eq!(site.store.started(), []);
     for origin in ["https://shop.example", "https://friend.example"] {
         quote(&site).header("origin", origin).send().await.json(200);

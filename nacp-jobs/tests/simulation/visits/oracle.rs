@@ -99,7 +99,7 @@ impl Oracle {
         assert!(!is_aborted, "21.3.3 a crash loses an accepted abort");
     }
 
-    /// Returns whether a client has been told that the job of this request exists.
+    /// Returns whether a client has received a response that confirms the job of this request.
     pub(super) fn is_promised(&self, request: usize) -> bool {
         let job = self.wish(request).job().and_then(|it| self.jobs.get(&it));
         job.is_some_and(|it| it.argument.is_some())

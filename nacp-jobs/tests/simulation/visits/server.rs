@@ -326,9 +326,7 @@ impl Server {
                 {
                     handler.parts_left = 0;
                     handler.answer = match reason {
-                        Interrupted::Aborted => {
-                            Failure::new("told to end").of_kind(Failure::ABORTED)
-                        }
+                        Interrupted::Aborted => Failure::new("aborted").of_kind(Failure::ABORTED),
                         _ => Failure::new(reason.to_string()),
                     }
                     .failed();
