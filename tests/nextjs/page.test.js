@@ -98,7 +98,7 @@ function shows(page, selector, texts) {
 
 test("each block of the guide is a whole file of this app", () => {
   const guide = readFileSync("../../docs/guide/frameworks.md", "utf8");
-  const blocks = [...guide.matchAll(/\(\.\.\/\.\.\/tests\/next\/(\S+)\):\n\n```tsx?\n(.*?)^```$/gms)];
+  const blocks = [...guide.matchAll(/\(\.\.\/\.\.\/tests\/nextjs\/(\S+)\):\n\n```tsx?\n(.*?)^```$/gms)];
   assert.deepEqual([blocks.length, guide.match(/^```$/gm)?.length], [6, 6]);
   for (const [, file, code] of blocks) assert.equal(code, readFileSync(file, "utf8"));
 });
