@@ -102,8 +102,10 @@ fn path_item(components: &mut Components, service: &Service, method: &Method) ->
     let mut aborted = failures(components::problem_reference());
     aborted["202"] = accepted(None);
     let mut delete = operation("_abort", "Aborts a job.", aborted);
-    let parameters =
-        json!([{ "name": "key", "in": "query", "required": true, "schema": { "type": "string" } }]);
+    // A schema counts characters, and a key is limited in bytes.
+    let key =
+        json!({ "type": "string", "minLength": 1, "maxLength": 256, "pattern": r"^[\t -~]*$" });
+    let parameters = json!([{ "name": "key", "in": "query", "required": true, "schema": key }]);
     (get["parameters"], delete["parameters"]) = (parameters.clone(), parameters);
     Some(json!({ "post": post, "get": get, "delete": delete }))
 }
