@@ -10,6 +10,8 @@
 
 mod addresses;
 mod batch_input;
+#[cfg(feature = "http")]
+mod bodies;
 mod compact;
 mod frames;
 mod input;
@@ -35,6 +37,8 @@ mod ip_range;
 
 pub use addresses::addresses;
 pub use batch_input::batch_input;
+#[cfg(feature = "http")]
+pub use bodies::bodies;
 pub use compact::compact;
 pub use frames::frames;
 pub use messages::messages;

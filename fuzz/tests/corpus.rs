@@ -34,6 +34,12 @@ fn messages_and_payloads_are_read_or_refused() {
 }
 
 #[test]
+#[cfg(feature = "http")]
+fn http_bodies_keep_their_value_or_are_refused() {
+    run("bodies", nacp_fuzz::bodies);
+}
+
+#[test]
 fn strangers_change_nothing_for_honest_apps() {
     run("node", nacp_fuzz::node);
 }
