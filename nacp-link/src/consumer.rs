@@ -11,7 +11,7 @@ const FIRST_SWEEP: usize = 1024;
 /// What counts as one at a memory limit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Consumer {
-    /// All connections from one source, if no policy identifies their apps.
+    /// All connections from one source, if no policy identifies their apps, or they are visits without a principal.
     Source(Source),
     /// A user with all its apps under isolation, and otherwise an app.
     Named(AppId),

@@ -61,11 +61,15 @@ impl Node {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
         };
-        if known.source().is_elsewhere() && self.config.admittance == Admittance::All {
-            // Without authentication, one source could multiply its share by using many ids.
+        // One source could multiply its share by using many ids: without authentication, or since each visit has a new one.
+        let is_visit = known.is_visitor();
+        let has_any_id = match is_visit {
+            true => link.memory().shared_consumer().is_none(),
+            false => known.source().is_elsewhere() && self.config.admittance == Admittance::All,
+        };
+        if has_any_id {
             self.memory.assign(link, Consumer::Source(known.source()));
         }
-        let is_visit = known.is_visitor();
         if is_visit {
             link.set_visit();
         }

@@ -100,7 +100,12 @@ impl Room {
             return conversion(self);
         }
         let user = self.driver.lock().node().user_of(&self.app).cloned();
-        let user = user.as_ref().map_or(&self.app, UserId::as_app_id).clone();
+        // Without a principal, each request would have a turn of its own, so all such requests share one.
+        let user = user.filter(|it| it.principal().is_some());
+        let user = user
+            .as_ref()
+            .map_or(&self.driver.app, UserId::as_app_id)
+            .clone();
         let converted = TURNS.run(&user, self.abandoned.clone(), move || conversion(self));
         let cancelled =
             |why| Problem::new(500, "peer-gone", format!("the server has stopped: {why}"));

@@ -69,17 +69,25 @@ async fn a_body_that_stalls_times_out() {
 
 #[tokio::test]
 async fn a_user_at_the_memory_limit_is_refused_and_another_is_served() {
+    fill_the_share_of("ann").await;
+}
+
+#[tokio::test]
+async fn requests_without_a_principal_have_one_share_for_their_source() {
+    fill_the_share_of("nobody").await;
+}
+
+async fn fill_the_share_of(user: &str) {
     let site = Site::start(|it| it.memory_max(16 * MIB as u64)).await;
-    let sized = |order: Order, bytes| site.post("Shop.quote", super::order(order.padded(bytes)));
+    let post = |body| site.post("Shop.quote", body).user(user);
+    let sized = |order: Order, bytes| post(super::order(order.padded(bytes)).to_string());
     let mut waiting = Vec::new();
     // Of the 12 MiB that may be held, a user gets half.
     for count in 1..=21 {
         waiting.push(sized(Order::new(1).slow(), MIB / 4).start().await);
         site.store.wait_started(count).await;
     }
-    let announced = site
-        .post("Shop.quote", "")
-        .header("content-length", 2 * MIB);
+    let announced = post(String::new()).header("content-length", 2 * MIB);
     let problem = announced.send().await.problem(503, "limit-reached");
     assert!(problem["detail"].as_str().unwrap().contains("this caller"));
     let other = sized(Order::new(2), MIB).user("bob").send().await;
