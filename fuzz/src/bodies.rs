@@ -12,27 +12,31 @@ pub fn bodies(data: &[u8]) {
     }
 
     let text = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);
-    let expected = serde_json::from_slice::<Value>(text).ok();
+    let expected = serde_json::from_slice::<Value>(text)
+        .ok()
+        .filter(|_| depth(text) <= 126);
     match json::read(data, &mut |_| Ok(())) {
         Ok(payload) if text.is_empty() => assert!(payload.is_empty()),
         Ok(payload) => {
             let text = json::write(&payload, &mut |_| Ok(())).unwrap();
             assert_eq!(serde_json::from_slice(&text).ok(), expected);
         }
-        Err(problem) => {
-            assert_eq!(problem.status, 400);
-            assert!(
-                expected.is_none_or(|value| depth(&value) > 126),
-                "{problem:?}"
-            );
-        }
+        Err(problem) => assert_eq!((problem.status, expected), (400, None)),
     }
 }
 
-fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
+/// Counts in the text, since a value has lost all but the last of the fields with one name.
+fn depth(json: &[u8]) -> usize {
+    let (mut bytes, mut is_string, mut open, mut most) = (json.iter(), false, 0, 0);
+    while let Some(byte) = bytes.next() {
+        match (byte, is_string) {
+            (b'"', _) => is_string = !is_string,
+            (b'\\', true) => _ = bytes.next(),
+            (b'[' | b'{', false) => open += 1,
+            (b']' | b'}', false) => open -= 1,
+            _ => {}
+        }
+        most = most.max(open);
     }
+    most
 }

@@ -9,8 +9,11 @@ use nacp_proto::{Account, AppId, Source};
 const FIRST_SWEEP: usize = 1024;
 
 /// What counts as one at a memory limit.
+///
+/// Internal to this workspace, and not covered by semantic versioning.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Consumer {
+#[non_exhaustive]
+pub enum Consumer {
     /// All connections from one source, if no policy identifies their apps, or they are visits without a principal.
     Source(Source),
     /// A user with all its apps under isolation, and otherwise an app.

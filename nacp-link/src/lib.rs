@@ -147,6 +147,8 @@ pub use compat::{Accepted, Close, Inbound, Lane, LinkSnapshot, NodeSnapshot, Tab
 #[doc(hidden)]
 pub use config::Waits;
 pub use config::{Admittance, Config, ConfigError, OverflowPolicy};
+#[doc(hidden)]
+pub use consumer::Consumer;
 pub use dial_error::DialError;
 pub use event::{Answered, Authorize, Event, Requested, Settlement, StreamEnd, Verdict};
 /// Internal to nacp's crates.

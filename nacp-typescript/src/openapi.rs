@@ -102,7 +102,7 @@ fn path_item(components: &mut Components, service: &Service, method: &Method) ->
     let mut aborted = failures(components::problem_reference());
     aborted["202"] = accepted(None);
     let mut delete = operation("_abort", "Aborts a job.", aborted);
-    // A schema counts characters, and a key is limited in bytes.
+    // A schema counts characters and the limit is in bytes, so this has only the keys that the header above can create.
     let key =
         json!({ "type": "string", "minLength": 1, "maxLength": 256, "pattern": r"^[\t -~]*$" });
     let parameters = json!([{ "name": "key", "in": "query", "required": true, "schema": key }]);

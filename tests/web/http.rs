@@ -53,7 +53,11 @@ impl Site {
         let store = Store::default();
         let builder = NApp::builder("shop").handlers(store.clone().into_handlers());
         let builder = builder.policy_with(policy).isolate_users();
-        let app = configure(builder).start().await.unwrap();
+        Self::serve(configure(builder), store).await
+    }
+
+    async fn serve(builder: Builder, store: Store) -> Self {
+        let app = builder.start().await.unwrap();
         let router = Router::new().route("/nacp", nacp::axum::route(&app).unwrap());
         let router = router.nest("/api", nacp::axum::http(&app).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -91,7 +91,7 @@ impl Memory {
         self.neighbours.as_ref().map(|shared| &shared.consumer)
     }
 
-    fn consumer(&self, app: &AppId) -> Consumer {
+    pub(crate) fn consumer(&self, app: &AppId) -> Consumer {
         let shared = self.shared_consumer().cloned();
         shared.unwrap_or_else(|| Consumer::Named(app.clone()))
     }

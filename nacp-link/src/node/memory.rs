@@ -164,6 +164,14 @@ impl Node {
         memory.shortage_to_retain(app, uncharged, &self.out.retained)
     }
 
+    /// Returns whose share of the memory an app uses.
+    ///
+    /// Internal to this workspace, and not covered by semantic versioning.
+    #[doc(hidden)]
+    pub fn consumer_of(&self, app: &AppId) -> Option<Consumer> {
+        Some(self.links.of(app)?.memory().consumer(app))
+    }
+
     /// Charges the argument of a stored job to the user or the app that has submitted it.
     ///
     /// Internal to this workspace, and not covered by semantic versioning.

@@ -63,9 +63,9 @@ impl Node {
         };
         // One source could multiply its share by using many ids: without authentication, or since each visit has a new one.
         let is_visit = known.is_visitor();
-        let has_any_id = match is_visit {
-            true => link.memory().shared_consumer().is_none(),
-            false => known.source().is_elsewhere() && self.config.admittance == Admittance::All,
+        let has_any_id = match self.config.admittance == Admittance::All {
+            true => known.source().is_elsewhere(),
+            false => is_visit && link.memory().shared_consumer().is_none(),
         };
         if has_any_id {
             self.memory.assign(link, Consumer::Source(known.source()));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use nacp_jobs::http::{Problem, json};
-use nacp_link::UserId;
+use nacp_link::Consumer;
 use nacp_proto::{AppId, Charge, Payload};
 use tokio_util::sync::CancellationToken;
 
@@ -99,14 +99,10 @@ impl Room {
         if bytes <= CHUNK {
             return conversion(self);
         }
-        let user = self.driver.lock().node().user_of(&self.app).cloned();
-        // Without a principal, each request would have a turn of its own, so all such requests share one.
-        let user = user.filter(|it| it.principal().is_some());
-        let user = user
-            .as_ref()
-            .map_or(&self.driver.app, UserId::as_app_id)
-            .clone();
-        let converted = TURNS.run(&user, self.abandoned.clone(), move || conversion(self));
+        let consumer = self.driver.lock().node().consumer_of(&self.app);
+        // A link that has ended by a shutdown still delivers its response.
+        let consumer = consumer.unwrap_or_else(|| Consumer::Named(self.app.clone()));
+        let converted = TURNS.run(&consumer, self.abandoned.clone(), move || conversion(self));
         let cancelled =
             |why| Problem::new(500, "peer-gone", format!("the server has stopped: {why}"));
         converted.await.map_err(cancelled)?

@@ -1,10 +1,10 @@
-//! Shares the cores among the users whose large bodies are converted (specification, 21.1.5).
+//! Shares the cores among the users or sources whose large bodies are converted (specification, 21.1.5).
 
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 use std::thread::available_parallelism;
 
-use nacp_proto::AppId;
+use nacp_link::Consumer;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio_util::sync::CancellationToken;
@@ -19,28 +19,28 @@ pub(super) static TURNS: LazyLock<Turns> =
 pub(super) struct Turns {
     /// More conversions at once would finish no sooner, and would take the cores from the runtime's threads.
     cores: Arc<Semaphore>,
-    /// Each user waits for a core with one conversion at a time, so that its backlog delays no other user.
-    users: Mutex<PerCaller<tokio::sync::Mutex<()>>>,
+    /// Each waits for a core with one conversion at a time, so that its backlog delays no other.
+    consumers: Mutex<PerCaller<tokio::sync::Mutex<()>, Consumer>>,
 }
 
 impl Turns {
     fn new(cores: usize) -> Self {
         Self {
             cores: Arc::new(Semaphore::new(cores)),
-            users: Mutex::default(),
+            consumers: Mutex::default(),
         }
     }
 
-    /// Runs `work` on a blocking thread, in the user's turn.
+    /// Runs `work` on a blocking thread, in the consumer's turn.
     ///
     /// Dropping the future before that skips the work. Later it cancels `abandoned`, and the turn lasts until the work returns.
     pub(super) async fn run<T: Send + 'static>(
         &self,
-        user: &AppId,
+        consumer: &Consumer,
         abandoned: CancellationToken,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let turn = self.users.lock().get(user);
+        let turn = self.consumers.lock().get(consumer);
         let turn = turn.lock_owned().await;
         let core = Arc::clone(&self.cores).acquire_owned().await;
         let _guard = abandoned.drop_guard();
@@ -59,6 +59,7 @@ mod tests {
 
     use futures_util::FutureExt as _;
     use futures_util::future::join_all;
+    use nacp_proto::AppId;
 
     use super::*;
 
@@ -72,7 +73,7 @@ mod tests {
         started: &mpsc::Sender<&'static str>,
     ) -> (Run<'a>, mpsc::Sender<()>) {
         let ((hold, held), started) = (mpsc::channel(), started.clone());
-        let user = AppId::new(name.split(' ').next().unwrap()).unwrap();
+        let user = Consumer::Named(AppId::new(name.split(' ').next().unwrap()).unwrap());
         let work = move || {
             started.send(name).unwrap();
             _ = held.recv();

@@ -1,5 +1,6 @@
 //! Values that exist for each caller while they are in use.
 
+use std::hash::Hash;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -9,16 +10,24 @@ use nacp_proto::AppId;
 const MIN_KEPT: usize = 8;
 
 /// Holds at most twice as many values as were in use at its last clean-up.
-#[derive(Default)]
-pub(crate) struct PerCaller<T> {
-    values: HashMap<AppId, Arc<T>>,
+pub(crate) struct PerCaller<T, K = AppId> {
+    values: HashMap<K, Arc<T>>,
     in_use: usize,
 }
 
-impl<T: Default> PerCaller<T> {
+impl<T, K> Default for PerCaller<T, K> {
+    fn default() -> Self {
+        Self {
+            values: HashMap::new(),
+            in_use: 0,
+        }
+    }
+}
+
+impl<T: Default, K: Clone + Eq + Hash> PerCaller<T, K> {
     /// Returns the caller's value. It stays the same as long as a clone of it exists.
     #[inline]
-    pub(crate) fn get(&mut self, caller: &AppId) -> Arc<T> {
+    pub(crate) fn get(&mut self, caller: &K) -> Arc<T> {
         if let Some(value) = self.values.get(caller) {
             return Arc::clone(value);
         }
@@ -29,7 +38,7 @@ impl<T: Default> PerCaller<T> {
         Arc::clone(self.values.entry(caller.clone()).or_default())
     }
 
-    pub(crate) fn remove(&mut self, caller: &AppId) -> Option<Arc<T>> {
+    pub(crate) fn remove(&mut self, caller: &K) -> Option<Arc<T>> {
         self.values.remove(caller)
     }
 

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nacp::middleware::Incoming;
-use nacp::{Builder, HandlerError};
-use nacp_test_deployed::Order;
+use nacp::{Builder, HandlerError, NApp};
+use nacp_test_deployed::{Order, Shop as _, Store};
 use nacp_test_support::deadline::within;
 use tokio::io::AsyncWriteExt as _;
 
@@ -103,7 +103,7 @@ async fn an_unfinished_body_is_charged_until_its_client_leaves() {
     let site = Site::start(|it| it).await;
     let unfinished = site.post("Shop.quote", " ".repeat(MIB));
     let connection = unfinished.header("content-length", 2 * MIB).start().await;
-    let is_charged = |app: &nacp::NApp| app.info().memory >= MIB as u64;
+    let is_charged = |app: &NApp| app.info().memory >= MIB as u64;
     site.until("the charge", is_charged).await;
     drop(connection);
     site.until("the release", |app| app.info().memory == 0)
@@ -255,6 +255,22 @@ async fn a_result_that_is_being_read_keeps_its_link_at_the_limit() {
     let newcomer = site.post("text", 1).user("bob").send().await;
     newcomer.problem(503, "limit-reached");
     assert_eq!(Response::read(connection).await.body.len(), 32 * MIB + 2);
+}
+
+#[tokio::test]
+async fn without_a_policy_a_local_request_keeps_its_link_at_the_limit() {
+    let store = Store::default();
+    let builder = NApp::builder("shop").handlers(store.clone().into_handlers());
+    let builder = builder.admit_everybody().config(|it| it.max_links(2));
+    let site = Site::serve(builder, store).await;
+    let slow = site.post("Shop.quote", order(Order::new(1).slow()));
+    let open = [slow.clone().start().await, slow.clone().start().await];
+    site.store.wait_started(2).await;
+    slow.send().await.problem(503, "limit-reached");
+    site.store.release();
+    for connection in open {
+        Response::read(connection).await.json(200);
+    }
 }
 
 #[tokio::test]
