@@ -16,7 +16,7 @@ pub fn bodies(data: &[u8]) {
         .ok()
         .filter(|_| depth(text) <= 126);
     match json::read(data, &mut |_| Ok(())) {
-        Ok(payload) if text.is_empty() => assert!(payload.is_empty()),
+        Ok(payload) if text.is_empty() => assert_eq!(payload, Payload::empty()),
         Ok(payload) => {
             let text = json::write(&payload, &mut |_| Ok(())).unwrap();
             assert_eq!(serde_json::from_slice(&text).ok(), expected);
