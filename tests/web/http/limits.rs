@@ -9,7 +9,7 @@ use nacp_test_deployed::{Order, Shop as _, Store};
 use nacp_test_support::deadline::within;
 use tokio::io::AsyncWriteExt as _;
 
-use super::client::Response;
+use super::client::{Request, Response};
 use super::{Site, order, receipt};
 
 const MIB: usize = 1 << 20;
@@ -69,16 +69,18 @@ async fn a_body_that_stalls_times_out() {
 
 #[tokio::test]
 async fn a_user_at_the_memory_limit_is_refused_and_another_is_served() {
-    fill_the_share_of("ann").await;
+    fill_the_share_of("ann", |other| other.user("bob")).await;
 }
 
 #[tokio::test]
 async fn requests_without_a_principal_have_one_share_for_their_source() {
-    fill_the_share_of("nobody").await;
+    let elsewhere = |other: Request| other.user("nobody").header("x-forwarded-for", "192.0.2.1");
+    fill_the_share_of("nobody", elsewhere).await;
 }
 
-async fn fill_the_share_of(user: &str) {
-    let site = Site::start(|it| it.memory_max(16 * MIB as u64)).await;
+async fn fill_the_share_of(user: &str, as_another: impl Fn(Request) -> Request) {
+    let proxies = ["127.0.0.1".parse().unwrap()];
+    let site = Site::start(|it| it.memory_max(16 * MIB as u64).trusted_proxies(proxies)).await;
     let post = |body| site.post("Shop.quote", body).user(user);
     let sized = |order: Order, bytes| post(super::order(order.padded(bytes)).to_string());
     let mut waiting = Vec::new();
@@ -90,8 +92,8 @@ async fn fill_the_share_of(user: &str) {
     let announced = post(String::new()).header("content-length", 2 * MIB);
     let problem = announced.send().await.problem(503, "limit-reached");
     assert!(problem["detail"].as_str().unwrap().contains("this caller"));
-    let other = sized(Order::new(2), MIB).user("bob").send().await;
-    assert_eq!(other.json(200), receipt("bob", 2));
+    let other = as_another(sized(Order::new(2), MIB)).send().await;
+    assert_eq!(other.json(200)["order"], 2);
     site.store.release();
     for connection in waiting {
         Response::read(connection).await.json(200);
