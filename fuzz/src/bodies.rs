@@ -19,9 +19,24 @@ pub fn bodies(data: &[u8]) {
         Ok(payload) if text.is_empty() => assert_eq!(payload, Payload::empty()),
         Ok(payload) => {
             let text = json::write(&payload, &mut |_| Ok(())).unwrap();
-            assert_eq!(serde_json::from_slice(&text).ok(), expected);
+            let (value, expected) = (serde_json::from_slice(&text).unwrap(), expected.unwrap());
+            assert!(is_same(&value, &expected), "{value} is not {expected}");
         }
         Err(problem) => assert_eq!((problem.status, expected), (400, None)),
+    }
+}
+
+/// JSON has one type of number, and a payload's whole float is read as an integer (specification, 3.1).
+fn is_same(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Number(a), Value::Number(b)) if b.is_f64() => a.as_f64() == b.as_f64(),
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b))
+        }
+        (Value::Object(a), Value::Object(b)) => {
+            a.keys().eq(b.keys()) && a.values().zip(b.values()).all(|(a, b)| is_same(a, b))
+        }
+        _ => a == b,
     }
 }
 
