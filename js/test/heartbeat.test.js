@@ -95,6 +95,18 @@ for (const [proof, give] of Object.entries(PROOFS)) {
   });
 }
 
+for (const [roundTrip, lag] of [[500, 1500], [5000, 10_000]]) {
+  test(`4.7.8: at a round trip of ${roundTrip} ms, the dialler's heartbeat after a proof is earlier by another ${lag} ms`, async (t) => {
+    const world = await dialler(t, { roundTrip });
+    await world.advance(roundTrip);
+    world.wire.answer(beats(world.wire)[0]);
+    await world.advance(20_000);
+    ack(world.wire, ask(world).id);
+    await world.advance(EARLY - 20_000 - roundTrip);
+    await expectBeat(world, 20_000 + roundTrip - lag);
+  });
+}
+
 test("4.7.8: receipts, keepalive ACKs, the peer's own messages and a response after its ACK prove no round trip", async (t) => {
   const world = await dialler(t);
   const { wire, advance } = world;

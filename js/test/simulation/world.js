@@ -121,8 +121,9 @@ export class World extends Simulator {
     const before = a.heartbeats + b.heartbeats;
     await this.advance(3 * interval);
     a.expect(a.stateChanges + b.stateChanges === changes, "4.7: an idle link stays online");
-    // The follower's proof takes three trips, whose jitter can exceed the lead.
-    if (3 * this.plan.maxLatency < interval / 16) a.expect(a.heartbeats + b.heartbeats - before <= 4, "4.7.8: one heartbeat serves both sides");
+    // Six trips lie between a heartbeat of the follower and its next proof. The response time may cover little of that, since it follows
+    // the shortest round trip, and the rest must fit between the two sides' leads.
+    if (6 * this.plan.maxLatency < interval / 16 - interval / 64) a.expect(a.heartbeats + b.heartbeats - before <= 4, "4.7.8: one heartbeat serves both sides");
   }
 
   async #checkSilence() {
