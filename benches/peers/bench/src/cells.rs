@@ -58,7 +58,7 @@ pub enum Workload {
     F3,
     /// F3 with a heartbeat every 10 minutes.
     F4,
-    /// Calls that return 1, 50 and 2,000 structs in the deployed setup.
+    /// Calls that return 1, 50 and 2,000 structs, and a stream of them, in the deployed setup.
     R1,
     /// Bytes of a device's records, calls and notifies in the deployed setup.
     C1,
@@ -270,6 +270,8 @@ pub enum PeerId {
     NacpHub,
     /// The same on PostgreSQL
     NacpHubPostgres,
+    /// nacp-hub with TLS, a policy, rights and a header
+    NacpHubSecured,
 }
 
 impl PeerId {
@@ -311,7 +313,10 @@ impl PeerId {
             PeerId::NacpRaw => Some(PeerId::TarpcReady),
             PeerId::NacpRelay => Some(PeerId::Nats),
             PeerId::NacpSignal | PeerId::NacpSignalAll => Some(PeerId::NatsJetstream),
-            PeerId::NacpJobs | PeerId::NacpHub | PeerId::NacpHubPostgres => Some(PeerId::Bullmq),
+            PeerId::NacpJobs
+            | PeerId::NacpHub
+            | PeerId::NacpHubPostgres
+            | PeerId::NacpHubSecured => Some(PeerId::Bullmq),
             _ => None,
         }
     }
@@ -392,6 +397,7 @@ impl PeerId {
             (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
                 Some("it measures the hub")
             }
+            (NacpHubSecured, Workload::J5 | Workload::J6) => Some("its store is nacp-hub's"),
             (GrpcStream, Workload::N2) => Some("its streams end with their connection"),
             (NacpStream | GrpcStream, _) if workload.needs_streams() => None,
             _ if workload.needs_streams() => Some("it has no streams"),

@@ -45,7 +45,7 @@ macro_rules! for_peer {
             NacpDeflate => anyhow::bail!("{} only runs as a device", $id.name()),
             RawStream => anyhow::bail!("{} only carries bytes", $id.name()),
             NacpSpool | Sqlite | Append => anyhow::bail!("{} only stores records", $id.name()),
-            Bullmq | BullmqPostgres | NacpJobs | NacpHub | NacpHubPostgres => anyhow::bail!("{} only runs jobs", $id.name()),
+            Bullmq | BullmqPostgres | NacpJobs | NacpHub | NacpHubPostgres | NacpHubSecured => anyhow::bail!("{} only runs jobs", $id.name()),
             #[cfg(not(feature = "fastest"))]
             _ => anyhow::bail!("{} is not in this build", $id.name()),
         }

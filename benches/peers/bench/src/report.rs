@@ -109,6 +109,7 @@ const COLUMNS: &[Column] = &[
     column("r1_one_s", Workload::R1, "R1 1 struct"),
     column("r1_some_s", Workload::R1, "R1 50 structs"),
     column("r1_many_s", Workload::R1, "R1 2,000 structs"),
+    column("r1_streamed_s", Workload::R1, "R1 streamed structs/s"),
     column("c1_backlog", Workload::C1, "C1 B/record"),
     column("c1_call", Workload::C1, "C1 B/call"),
     column("c1_single_call", Workload::C1, "C1 single call"),

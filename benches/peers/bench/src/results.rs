@@ -1,4 +1,4 @@
-//! Calls that return lists of structs, in the setup that users deploy. nacp's service is that of [`device`](crate::device).
+//! Calls and streams that return structs, in the setup that users deploy. nacp's service is that of [`device`](crate::device).
 
 pub mod grpc;
 pub mod tarpc;
@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use crate::{
     cells::PeerId,
     device::{self, Metrics, Site},
+    peers::streaming::WINDOW,
     workload::per_second,
 };
 
@@ -22,6 +23,7 @@ const ROWS: [(&str, u32, u32); 4] = [
     ("some_s", 50, 64),
     ("many_s", 2_000, 64),
 ];
+const STREAMED_ROWS: f64 = 3e6;
 const DURATION: Duration = Duration::from_secs(2);
 /// The same as tarpc's default deadline.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,14 +39,17 @@ pub struct Row {
     price: f64,
 }
 
-/// Every peer's handler. It suspends once, as one does that waits for a database.
-pub async fn rows(count: u32) -> Vec<Row> {
-    tokio::task::yield_now().await;
-    let row = |id: u32| Row {
+pub fn row(id: u32) -> Row {
+    Row {
         id: id.into(),
         name: "a plain name".into(),
         price: 19.99,
-    };
+    }
+}
+
+/// Every peer's handler. It suspends once, as one does that waits for a database.
+pub async fn rows(count: u32) -> Vec<Row> {
+    tokio::task::yield_now().await;
     (0..count).map(row).collect()
 }
 
@@ -59,16 +64,45 @@ impl Lister for device::nacp::TelemetryClient {
     }
 }
 
+/// Returns how many rows of a stream have arrived.
+async fn export(client: &device::nacp::TelemetryClient, count: u32) -> Result<u32> {
+    let (mut stream, mut received) = (client.export(count), 0);
+    while stream.recv().await?.is_some() {
+        received += 1;
+    }
+    Ok(received)
+}
+
 pub async fn run(site: &Site, peer: PeerId, scale: f64) -> Result<Metrics> {
     let duration = DURATION.mul_f64(scale);
-    match peer {
-        PeerId::Tarpc => rates(tarpc::connect(site).await?, duration).await,
-        PeerId::GrpcUnary => rates(grpc::connect(site).await?, duration).await,
+    let (mut metrics, streamed) = match peer {
+        PeerId::Tarpc => return rates(tarpc::connect(site).await?, duration).await,
+        PeerId::GrpcUnary => {
+            let calls = rates(grpc::connect(site, None).await?, duration).await?;
+            let client = grpc::connect(site, Some(WINDOW)).await?;
+            let export = |count| grpc::export(client.clone(), count);
+            (calls, stream_rate(export, scale).await?)
+        }
         _ => {
             let (_app, client) = device::nacp::connect(site).await?;
-            rates(client, duration).await
+            let calls = rates(client.clone(), duration).await?;
+            let export = |count| export(&client, count);
+            (calls, stream_rate(export, scale).await?)
         }
-    }
+    };
+    metrics.push(("streamed_s", streamed));
+    Ok(metrics)
+}
+
+async fn stream_rate<F: Future<Output = Result<u32>>>(
+    export: impl Fn(u32) -> F,
+    scale: f64,
+) -> Result<f64> {
+    let count = (STREAMED_ROWS * scale) as u32;
+    export(count / 10).await?;
+    let start = Instant::now();
+    ensure!(export(count).await? == count, "rows are missing");
+    Ok(per_second(count.into(), start.elapsed()))
 }
 
 async fn rates(client: impl Lister, duration: Duration) -> Result<Metrics> {

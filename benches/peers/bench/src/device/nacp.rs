@@ -31,7 +31,7 @@ use crate::{
     cells::PeerId,
     fleet::keys::Keys,
     peers::{background, nacp::SERVER, streaming::DOWNLOAD_CHUNK},
-    results::{Row, rows},
+    results::{Row, row, rows},
     spool::nacp::FILLING_SENDERS,
     tally::TALLY,
 };
@@ -43,6 +43,7 @@ pub const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 #[::nacp::service]
 pub trait Telemetry {
     async fn list(&self, count: u32) -> Result<Vec<Row>, HandlerError>;
+    async fn export(&self, count: u32, out: Sender<Row>) -> Result<(), HandlerError>;
     async fn report(&self, record: Record) -> Result<(), HandlerError>;
     async fn exchange(&self, record: Record) -> Result<Record, HandlerError>;
     /// Subscribes to the caller's readings.
@@ -61,6 +62,13 @@ struct Collector {
 impl Telemetry for Collector {
     async fn list(&self, count: u32) -> Result<Vec<Row>, HandlerError> {
         Ok(rows(count).await)
+    }
+
+    async fn export(&self, count: u32, mut out: Sender<Row>) -> Result<(), HandlerError> {
+        for id in 0..count {
+            out.send(row(id)).await?;
+        }
+        Ok(())
     }
 
     async fn report(&self, _: Record) -> Result<(), HandlerError> {
@@ -114,12 +122,24 @@ fn admit(applicant: &Applicant) -> Admission {
     }
 }
 
-pub(super) async fn serve(peer: PeerId, addr: SocketAddr, folder: &Path) -> Result<()> {
-    let (keys, collector) = (Keys::in_folder(folder), Collector::default());
-    let server = builder(peer, SERVER)
-        .handlers(collector.clone().into_handlers())
+/// Gives a server its certificate, and a policy that asks for a token.
+pub fn secured(server: Builder, keys: &Path) -> Builder {
+    let keys = Keys::in_folder(keys);
+    server
         .tls(Tls::new().identity(keys.certificate, keys.key))
         .policy_with(|applicant| ready(admit(&applicant)))
+}
+
+/// Gives a client what it needs to connect to a [`secured`] server.
+pub fn logged_in(client: Builder, keys: &Path) -> Builder {
+    let tls = Tls::new().authorities(Keys::in_folder(keys).authority);
+    client.tls(tls).auth(&TOKEN)
+}
+
+pub(super) async fn serve(peer: PeerId, addr: SocketAddr, folder: &Path) -> Result<()> {
+    let collector = Collector::default();
+    let server = secured(builder(peer, SERVER), folder)
+        .handlers(collector.clone().into_handlers())
         .isolate_users()
         .rights(Grants::new(
             Allowed::default().call("*").run("*").hear("news:*"),
@@ -144,13 +164,12 @@ pub(super) async fn serve(peer: PeerId, addr: SocketAddr, folder: &Path) -> Resu
     Ok(())
 }
 
-fn target(addr: SocketAddr) -> String {
+pub fn target(addr: SocketAddr) -> String {
     format!("{SERVER}@tls://{addr}")
 }
 
 async fn start(peer: PeerId, name: &str, keys: &Path) -> Result<(NApp, TelemetryClient)> {
-    let tls = Tls::new().authorities(Keys::in_folder(keys).authority);
-    let app = builder(peer, name).tls(tls).auth(&TOKEN).start().await?;
+    let app = logged_in(builder(peer, name), keys).start().await?;
     let client = TelemetryClient::new(&app, SERVER).with_header("traceparent", TRACE);
     Ok((app, client))
 }

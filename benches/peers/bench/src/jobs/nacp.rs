@@ -2,19 +2,21 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
+    mem::ManuallyDrop,
     net::SocketAddr,
     ops::Range,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Instant,
 };
 
+use ::nacp::auth::{Allowed, Grants};
 use ::nacp::hub::HubConfig;
 use ::nacp::store::{
     Change, Entries, HubStorage, JobStorage, JobStore, PostgresStore, StorageError,
 };
-use ::nacp::{HandlerError, JobContext, NApp};
-use anyhow::{Result, ensure};
+use ::nacp::{Builder, HandlerError, JobContext, NApp};
+use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use clap::Subcommand;
 use tempfile::TempDir;
@@ -24,6 +26,8 @@ use super::{Load, Metrics};
 use crate::{
     cells::{BrokerKind, PeerId},
     children::{Broker, Server},
+    device::nacp::{TRACE, logged_in, secured, target},
+    fleet::keys::Keys,
     measure::family_cpu_ns,
     peers::{
         fan_out,
@@ -45,6 +49,14 @@ pub enum Role {
     Hub { store: String },
     /// A worker that dials a hub
     Worker { hub: SocketAddr, slots: usize },
+    /// A hub on a file, with TLS and a policy
+    SecuredHub { store: PathBuf, keys: PathBuf },
+    /// A worker that dials such a hub
+    SecuredWorker {
+        hub: SocketAddr,
+        slots: usize,
+        keys: PathBuf,
+    },
 }
 
 impl Role {
@@ -66,8 +78,31 @@ impl Role {
             Role::Worker { hub, slots } => {
                 dialing(NApp::builder("worker").job(JOB, echo).at_most(slots), hub).await
             }
+            Role::SecuredHub { store, keys } => {
+                let store = Counted(JobStore::open(store)?);
+                let hub = NApp::builder(SERVER).hub(store, HubConfig::new([JOB]));
+                let hub = secured(hub, &keys)
+                    .rights(Grants::new(Allowed::default().run(JOB).offer(JOB)))
+                    .listen("tls://127.0.0.1:0");
+                let hub = ManuallyDrop::new(hub.start().await?);
+                hub.listen_addrs()
+                    .first()
+                    .copied()
+                    .context("listens nowhere")
+            }
+            Role::SecuredWorker { hub, slots, keys } => {
+                let worker = NApp::builder("worker").job(JOB, echo).at_most(slots);
+                std::mem::forget(log_in(worker, hub, &keys).await?);
+                Ok(hub)
+            }
         }
     }
+}
+
+async fn log_in(app: Builder, hub: SocketAddr, keys: &Path) -> Result<NApp> {
+    let app = logged_in(app, keys).start().await?;
+    app.connect(target(hub)).await?;
+    Ok(app)
 }
 
 pub(super) async fn echo(_: JobContext, argument: String) -> Result<String, HandlerError> {
@@ -157,14 +192,18 @@ pub(super) fn next_key(is_random: bool) -> String {
 }
 
 /// Runs `count` jobs, and returns how many finished per second.
-async fn complete(client: &NApp, load: Load, count: u64) -> Result<f64> {
+async fn complete(client: &NApp, has_header: bool, load: Load, count: u64) -> Result<f64> {
     let start = Instant::now();
     let caller = |jobs| {
         let (client, argument) = (client.clone(), "x".repeat(64));
         async move {
             for _ in 0..jobs {
                 let key = next_key(load.has_random_keys);
-                let mut job = client.run(SERVER, JOB, &argument).key(key).await?;
+                let mut job = client.run(SERVER, JOB, &argument).key(key);
+                if has_header {
+                    job = job.header("traceparent", TRACE);
+                }
+                let mut job = job.await?;
                 ensure!(job.response::<String>().await? == argument, "wrong result");
             }
             Ok(())
@@ -176,20 +215,32 @@ async fn complete(client: &NApp, load: Load, count: u64) -> Result<f64> {
 
 pub(super) async fn run(peer: PeerId, flavor: Flavor, load: Load) -> Result<Metrics> {
     let (store, slots) = (Store::create(peer)?, load.slots.to_string());
-    let (mut owner, _worker) = if peer == PeerId::NacpJobs {
-        (
-            spawn(flavor, &["standalone", &store.location(), &slots])?,
-            None,
-        )
-    } else {
-        let hub = store.start_hub(flavor)?;
-        let worker = spawn(flavor, &["worker", &hub.addr.to_string(), &slots])?;
-        (hub, Some(worker))
+    let keys = Keys::generate()?;
+    let (mut owner, _worker, client) = match peer {
+        PeerId::NacpJobs => {
+            let worker = spawn(flavor, &["standalone", &store.location(), &slots])?;
+            let client = connected(worker.addr).await?;
+            (worker, None, client)
+        }
+        PeerId::NacpHubSecured => {
+            let folder = keys.path().to_string_lossy();
+            let hub = spawn(flavor, &["secured-hub", &store.location(), &folder])?;
+            let addr = hub.addr.to_string();
+            let worker = spawn(flavor, &["secured-worker", &addr, &slots, &folder])?;
+            let client = log_in(NApp::builder("caller"), hub.addr, keys.path()).await?;
+            (hub, Some(worker), client)
+        }
+        _ => {
+            let hub = store.start_hub(flavor)?;
+            let worker = spawn(flavor, &["worker", &hub.addr.to_string(), &slots])?;
+            let client = connected(hub.addr).await?;
+            (hub, Some(worker), client)
+        }
     };
-    let client = connected(owner.addr).await?;
-    complete(&client, load, load.warm_up).await?;
+    let has_header = peer == PeerId::NacpHubSecured;
+    complete(&client, has_header, load, load.warm_up).await?;
     let before = owner.received_of(u64::MAX)?.count;
-    let rate = complete(&client, load, load.count).await?;
+    let rate = complete(&client, has_header, load, load.count).await?;
     let syncs = owner.received_of(u64::MAX)?.count - before;
     Ok(vec![
         ("jobs_s", rate),

@@ -3,6 +3,10 @@
 use std::{fs, net::SocketAddr, path::Path};
 
 use anyhow::Result;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use tonic::{
     Request, Response, Status,
     metadata::MetadataValue,
@@ -12,7 +16,7 @@ use tonic::{
     },
 };
 
-use super::{Lister, Row, TIMEOUT, rows};
+use super::{Lister, Row, TIMEOUT, row, rows};
 use crate::{
     device::{Site, nacp::TRACE},
     fleet::keys::Keys,
@@ -42,6 +46,13 @@ impl Stock for Service {
         let rows = rows(count.into_inner()).await;
         Ok(Response::new(Rows { rows }))
     }
+
+    type ExportStream = BoxStream<'static, Result<Row, Status>>;
+
+    async fn export(&self, count: Request<u32>) -> Result<Response<Self::ExportStream>, Status> {
+        let rows = stream::iter(0..count.into_inner()).map(row).map(Ok);
+        Ok(Response::new(rows.boxed()))
+    }
 }
 
 pub fn serve(addr: SocketAddr, keys: &Path) -> Result<()> {
@@ -55,19 +66,36 @@ pub fn serve(addr: SocketAddr, keys: &Path) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn connect(site: &Site) -> Result<StockClient<Channel>> {
+/// `window` replaces the default of a stream and of the connection.
+pub(super) async fn connect(site: &Site, window: Option<u32>) -> Result<StockClient<Channel>> {
     let authority = Certificate::from_pem(fs::read(Keys::in_folder(site.keys()).authority)?);
     let endpoint = Channel::from_shared(format!("https://{}", site.addr()))?
+        .initial_stream_window_size(window)
+        .initial_connection_window_size(window)
         .tls_config(ClientTlsConfig::new().ca_certificate(authority))?;
     Ok(StockClient::new(endpoint.connect().await?))
 }
 
 impl Lister for StockClient<Channel> {
     async fn rows(&mut self, count: u32) -> Result<Vec<Row>> {
-        let mut request = Request::new(count);
+        let mut request = traced(count);
         request.set_timeout(TIMEOUT);
-        let trace = MetadataValue::from_static(TRACE);
-        request.metadata_mut().insert("traceparent", trace);
         Ok(self.list(request).await?.into_inner().rows)
     }
+}
+
+/// Returns how many rows of a stream have arrived.
+pub(super) async fn export(mut client: StockClient<Channel>, count: u32) -> Result<u32> {
+    let (mut stream, mut received) = (client.export(traced(count)).await?.into_inner(), 0);
+    while stream.message().await?.is_some() {
+        received += 1;
+    }
+    Ok(received)
+}
+
+fn traced(count: u32) -> Request<u32> {
+    let mut request = Request::new(count);
+    let trace = MetadataValue::from_static(TRACE);
+    request.metadata_mut().insert("traceparent", trace);
+    request
 }
