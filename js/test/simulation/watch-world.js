@@ -9,8 +9,7 @@ import { Gateway } from "./gateway.js";
 
 /** Milliseconds in which the apps must recover from all faults. */
 const RECOVERY = 300_000;
-/** A finite `connectTimeout` would also be the time for each dial (4.1.2). */
-const SETTINGS = { grace: 30_000, heartbeatInterval: 20_000, connectTimeout: Infinity };
+const SETTINGS = { grace: 30_000, heartbeatInterval: 20_000, connectTimeout: RECOVERY };
 /** How a draining Rust server ends a watch. */
 const DRAINED = { isOk: false, whyNotOk: "processor-rejected", payload: { error: "draining", isUnavailable: true, hasStarted: true } };
 
