@@ -7,6 +7,7 @@ use nacp::middleware::Incoming;
 use nacp::{Builder, HandlerError, NApp};
 use nacp_test_deployed::{Order, Shop as _, Store};
 use nacp_test_support::deadline::within;
+use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 
 use super::client::{Request, Response};
@@ -69,16 +70,18 @@ async fn a_body_that_stalls_times_out() {
 
 #[tokio::test]
 async fn a_user_at_the_memory_limit_is_refused_and_another_is_served() {
-    fill_the_share_of("ann", |other| other.user("bob")).await;
+    let served = fill_the_share_of("ann", |other| other.user("bob")).await;
+    assert_eq!(served, receipt("bob", 2));
 }
 
 #[tokio::test]
 async fn requests_without_a_principal_have_one_share_for_their_source() {
     let elsewhere = |other: Request| other.user("nobody").header("x-forwarded-for", "192.0.2.1");
-    fill_the_share_of("nobody", elsewhere).await;
+    assert_eq!(fill_the_share_of("nobody", elsewhere).await["order"], 2);
 }
 
-async fn fill_the_share_of(user: &str, as_another: impl Fn(Request) -> Request) {
+/// Returns the result of another client's request at that time.
+async fn fill_the_share_of(user: &str, as_another: impl Fn(Request) -> Request) -> Value {
     let proxies = ["127.0.0.1".parse().unwrap()];
     let site = Site::start(|it| it.memory_max(16 * MIB as u64).trusted_proxies(proxies)).await;
     let post = |body| site.post("Shop.quote", body).user(user);
@@ -93,11 +96,11 @@ async fn fill_the_share_of(user: &str, as_another: impl Fn(Request) -> Request) 
     let problem = announced.send().await.problem(503, "limit-reached");
     assert!(problem["detail"].as_str().unwrap().contains("this caller"));
     let other = as_another(sized(Order::new(2), MIB)).send().await;
-    assert_eq!(other.json(200)["order"], 2);
     site.store.release();
     for connection in waiting {
         Response::read(connection).await.json(200);
     }
+    other.json(200)
 }
 
 #[tokio::test]
