@@ -2,7 +2,6 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    mem::ManuallyDrop,
     net::SocketAddr,
     ops::Range,
     path::{Path, PathBuf},
@@ -16,7 +15,7 @@ use ::nacp::store::{
     Change, Entries, HubStorage, JobStorage, JobStore, PostgresStore, StorageError,
 };
 use ::nacp::{Builder, HandlerError, JobContext, NApp};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use clap::Subcommand;
 use tempfile::TempDir;
@@ -31,7 +30,7 @@ use crate::{
     measure::family_cpu_ns,
     peers::{
         fan_out,
-        nacp::{SERVER, connected, dialing, listening},
+        nacp::{SERVER, connected, dialing, listening, serving},
     },
     runtime::Flavor,
     tally::TALLY,
@@ -84,11 +83,7 @@ impl Role {
                 let hub = secured(hub, &keys)
                     .rights(Grants::new(Allowed::default().run(JOB).offer(JOB)))
                     .listen("tls://127.0.0.1:0");
-                let hub = ManuallyDrop::new(hub.start().await?);
-                hub.listen_addrs()
-                    .first()
-                    .copied()
-                    .context("listens nowhere")
+                serving(hub).await
             }
             Role::SecuredWorker { hub, slots, keys } => {
                 let worker = NApp::builder("worker").job(JOB, echo).at_most(slots);
@@ -215,7 +210,8 @@ async fn complete(client: &NApp, has_header: bool, load: Load, count: u64) -> Re
 
 pub(super) async fn run(peer: PeerId, flavor: Flavor, load: Load) -> Result<Metrics> {
     let (store, slots) = (Store::create(peer)?, load.slots.to_string());
-    let keys = Keys::generate()?;
+    // Outlives the processes that read it.
+    let keys;
     let (mut owner, _worker, client) = match peer {
         PeerId::NacpJobs => {
             let worker = spawn(flavor, &["standalone", &store.location(), &slots])?;
@@ -223,6 +219,7 @@ pub(super) async fn run(peer: PeerId, flavor: Flavor, load: Load) -> Result<Metr
             (worker, None, client)
         }
         PeerId::NacpHubSecured => {
+            keys = Keys::generate()?;
             let folder = keys.path().to_string_lossy();
             let hub = spawn(flavor, &["secured-hub", &store.location(), &folder])?;
             let addr = hub.addr.to_string();
