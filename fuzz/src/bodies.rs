@@ -2,6 +2,8 @@ use nacp_jobs::http::json;
 use nacp_proto::Payload;
 use serde_json::Value;
 
+const MAX_SAFE_INTEGER: f64 = ((1_u64 << 53) - 1) as f64;
+
 /// An HTTP body is accepted exactly if it is JSON of at most 126 levels, and keeps its value as a payload. Any payload becomes
 /// valid JSON, or is refused.
 pub fn bodies(data: &[u8]) {
@@ -26,10 +28,12 @@ pub fn bodies(data: &[u8]) {
     }
 }
 
-/// JSON has one type of number, and a payload's whole float is read as an integer (specification, 3.1).
+/// JSON has one type of number, and a payload's whole float up to 2^53 - 1 is read as an integer (specification, 3.1).
 fn is_same(a: &Value, b: &Value) -> bool {
     match (a, b) {
-        (Value::Number(a), Value::Number(b)) if b.is_f64() => a.as_f64() == b.as_f64(),
+        (Value::Number(a), Value::Number(b)) if b.is_f64() && !a.is_f64() => a
+            .as_f64()
+            .is_some_and(|a| a.abs() <= MAX_SAFE_INTEGER && Some(a) == b.as_f64()),
         (Value::Array(a), Value::Array(b)) => {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b))
         }
