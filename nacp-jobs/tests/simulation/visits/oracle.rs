@@ -32,6 +32,10 @@ struct Job {
     is_aborted: bool,
     /// Whether it was ever shed, after which another argument may take its key.
     was_shed: bool,
+    /// Whether this process may have committed a start.
+    may_have_started: bool,
+    /// How many such processes have crashed.
+    crashes: u32,
     /// The outcome that a client has received.
     outcome: Option<Result<Reply, Problem>>,
 }
@@ -43,6 +47,9 @@ pub(super) struct Counts(BTreeMap<(u16, Text), u64>);
 impl Oracle {
     /// Returns the number of a new request.
     pub(super) fn begin(&mut self, wish: Wish) -> usize {
+        if let Some(name) = wish.job() {
+            self.jobs.entry(name).or_default();
+        }
         self.requests.push(Request {
             wish,
             runs: 0,
@@ -78,6 +85,7 @@ impl Oracle {
             job.outcome.is_none(),
             "21.2.4 a job runs after its outcome was reported"
         );
+        job.may_have_started = true;
         job.has_run = !is_shed;
         job.was_shed |= is_shed;
         let is_known = job.argument.is_none_or(|it| it == argument);
@@ -89,7 +97,27 @@ impl Oracle {
 
     /// Notes a new process, which resumes the jobs that have no committed outcome.
     pub(super) fn restart(&mut self) {
-        self.jobs.values_mut().for_each(|job| job.has_run = false);
+        for job in self.jobs.values_mut() {
+            job.has_run = false;
+            job.crashes += u32::from(std::mem::take(&mut job.may_have_started));
+        }
+    }
+
+    /// Notes a commit after which no handler starts, because of a crash or a drain. It may have counted a start of any job.
+    pub(super) fn commit_without_start(&mut self) {
+        for job in self.jobs.values_mut() {
+            job.may_have_started = true;
+        }
+    }
+
+    /// Checks that the job of a request deserves its quarantine.
+    pub(super) fn check_quarantined(&self, request: usize) {
+        let job = &self.jobs[&self.wish(request).job().unwrap()];
+        assert!(job.crashes >= 5, "15.4.4 a job is quarantined too early");
+        assert!(
+            job.outcome.is_none(),
+            "15.4.4 a finished job is quarantined"
+        );
     }
 
     /// Checks a start from the store, which an abort that a client has seen accepted must prevent.
@@ -162,6 +190,7 @@ impl Oracle {
                     "21.2.4 a key has two outcomes: {first:?}, {response:?}"
                 );
             }
+            (500, "quarantined") => self.check_quarantined(request),
             (202 | 429 | 503, _) | (409, "key-in-use" | "finished" | "overloaded") => {}
             _ => panic!("21.4 a request with a key has an unexpected response: {response:?}"),
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use nacp_jobs::http::{Errand, Plan, Problem, Reply, Visitor};
+use nacp_jobs::http::{Errand, Plan, Problem, Reply, Verb, Visitor};
 use nacp_jobs::{Change, Effect, Endpoint, Failure, Interrupted, RunId};
 use nacp_link::{
     Admittance, Answer, Config, Event, Node, Origin, PeerId, RunningId, Source, Terms, Token,
@@ -115,6 +115,7 @@ impl Server {
     pub(super) fn restart(&mut self) {
         if let Some(changes) = self.write.take().filter(|_| self.rng.one_in(2)) {
             self.commit(changes);
+            self.oracle.commit_without_start();
         }
         for client in std::mem::take(&mut self.clients) {
             let lost = Err(client.visitor.lost());
@@ -130,6 +131,9 @@ impl Server {
     pub(super) fn complete_write(&mut self) {
         if let Some(changes) = self.write.take() {
             self.commit(changes);
+            if self.endpoint.health().is_draining {
+                self.oracle.commit_without_start();
+            }
             self.endpoint.handle_written(self.now(), Ok(()));
         }
     }
@@ -362,10 +366,7 @@ impl Server {
     }
 
     /// Lets everything finish, without the passage of time that would end a wait for a reader.
-    pub(super) fn finish(mut self, counts: &mut Counts) {
-        if self.endpoint.health().is_draining {
-            self.restart();
-        }
+    fn settle(&mut self) {
         for round in 0..1000 {
             self.apply_effects();
             self.advance_client(round);
@@ -375,6 +376,31 @@ impl Server {
             self.advance_handler(round);
         }
         self.apply_effects();
+    }
+
+    /// Sends a DELETE for each job that repeated crashes have quarantined, since that would never end by itself.
+    fn discard_quarantined(&mut self) {
+        let jobs = self.endpoint.jobs(self.now());
+        for job in jobs.into_iter().filter(|it| it.quarantined.is_some()) {
+            let user = job.user.unwrap();
+            self.arrive(Wish {
+                user: user.strip_prefix("user:").unwrap().parse().unwrap(),
+                name: JOB,
+                verb: Verb::Delete(job.key.map(Text::new)),
+                argument: 0,
+            });
+            self.oracle.check_quarantined(self.next_request - 1);
+            self.settle();
+        }
+    }
+
+    /// Checks that nothing remains once everything has finished.
+    pub(super) fn finish(mut self, counts: &mut Counts) {
+        if self.endpoint.health().is_draining {
+            self.restart();
+        }
+        self.settle();
+        self.discard_quarantined();
         let waiting = Vec::from_iter(self.clients.iter().map(|it| self.oracle.wish(it.request)));
         assert!(waiting.is_empty(), "a request has no response: {waiting:?}");
         let jobs = self.endpoint.jobs(self.now());
