@@ -123,7 +123,8 @@ export class World extends Simulator {
     a.expect(a.stateChanges + b.stateChanges === changes, "4.7: an idle link stays online");
     // Six trips lie between a heartbeat of the follower and its next proof. The response time may cover little of that, since it follows
     // the shortest round trip, and the rest must fit between the two sides' leads.
-    if (6 * this.plan.maxLatency < interval / 16 - interval / 64) a.expect(a.heartbeats + b.heartbeats - before <= 4, "4.7.8: one heartbeat serves both sides");
+    const senders = 6 * this.plan.maxLatency < interval / 16 - interval / 64 ? 1 : 2;
+    a.expect(a.heartbeats + b.heartbeats - before <= 4 * senders, "4.7.8: one heartbeat serves both sides, unless their round trip is long");
   }
 
   async #checkSilence() {
