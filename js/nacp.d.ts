@@ -140,7 +140,7 @@ export interface WatchOptions {
   timeout?: number;
   /**
    * Metadata for the handler, at most 8 KiB. A function is called each time the stream is opened, so it can supply a fresh token. If it
-   * throws, or takes longer than 10 s, the watch tries again. A longer `responseTimeout` below a day extends that time.
+   * throws, or takes longer than 10 s, the watch tries again. See `responseTimeout` for how to extend that time.
    */
   headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>);
   /** Closes the watch. Its reads and loops then throw `signal.reason`. */
@@ -438,7 +438,7 @@ export interface Options<Api = unknown> {
   jobs?: JobHandlers<Api>;
   /**
    * The credential for apps that are dialled by name. It is sent only over `wss://`, `tls://` or loopback. A function, which may be async,
-   * is called before each dial. It has 10 s of its own, or a longer `connectTimeout` below a day, by which `connect` can exceed that timeout
+   * is called before each dial. It has the time of one step of a dial (see `connectTimeout`), by which `connect` can exceed its timeout
    * for each address. If it throws or takes longer, the dial fails and is retried.
    */
   auth?: unknown;
@@ -486,11 +486,17 @@ export interface Options<Api = unknown> {
   heartbeatInterval?: number;
   /**
    * How long `connect` and `reach` keep trying; 10 000 by default. May be `Infinity`. One attempt, also to reconnect, gets 10 000 or a
-   * longer value below a day. Of several addresses, each but the last gets 4 000, or two fifths of the shorter of this and
-   * `ackTimeout` if that is longer and both are below a day. It never gets more than half of the time that is left.
+   * longer value below a day.
+   *
+   * An attempt has two steps: it opens the socket, and then registers. Each step times out after 10 000. If both this and `ackTimeout`
+   * are longer, but under a day, the shorter of them applies instead. Of several addresses, each but the last gets two fifths of that
+   * time, and never more than half of the time that is left.
    */
   connectTimeout?: number;
-  /** How long `subscribe` waits for its response; 10 000 by default. A longer value below a day also applies to `disconnect` and `close`. */
+  /**
+   * How long `subscribe` waits for its response; 10 000 by default. `disconnect`, `close` and a watch's header function get 10 000. If
+   * both this and `ackTimeout` are longer, but under a day, they get the shorter of them.
+   */
   responseTimeout?: number;
   /** How long an accepted connection may take for TLS or the WebSocket upgrade, and then again to register; 5 000 by default. */
   handshakeTimeout?: number;

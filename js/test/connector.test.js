@@ -38,9 +38,9 @@ async function listening(t, name, scheme = "") {
 }
 
 /** Dials, and waits for the first socket. */
-async function start(sockets, failed = new Set(), connectTimeout = 10_000) {
+async function start(sockets, failed = new Set(), timeout = 10_000) {
   const [controller, before] = [new AbortController(), sockets.length];
-  const dialling = watch(dial("svc.test:1", controller.signal, { failed, connectTimeout }));
+  const dialling = watch(dial("svc.test:1", controller.signal, { failed, timeout }));
   while (sockets.length === before) await settled();
   return Object.assign(dialling, { abort: (reason) => controller.abort(reason) });
 }
@@ -138,7 +138,7 @@ for (const refusing of [0, 1]) {
   });
 }
 
-test("a silent address is awaited for a fifth of a longer `connectTimeout`", async (t) => {
+test("a silent address is awaited for a fifth of a longer timeout", async (t) => {
   const sockets = intercept(t, [V6, FIRST]);
   const advance = virtualTime(t);
   const dialling = await start(sockets, new Set(), 60_000);

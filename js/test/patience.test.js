@@ -44,26 +44,54 @@ for (const [connectTimeout, ackTimeout, share] of [
   });
 }
 
-for (const [connectTimeout, limit] of [[1000, 10_000], [60_000, 60_000], [Infinity, 10_000]]) {
-  test(`4.1.2: with a \`connectTimeout\` of ${connectTimeout}, a redial gets ${limit} ms`, async (t) => {
-    const { app, run, pauses } = setUp(t, { connectTimeout });
-    await app.connect("peer@one", { forever: true });
-    await run(limit + 1000);
-    assert.deepEqual(pauses(), [limit + 200]);
-  });
+for (const [connectTimeout, ackTimeout, limit] of [
+  [1000, 60_000, 10_000],
+  [300_000, 10_000, 10_000],
+  [300_000, 60_000, 60_000],
+  [30_000, 60_000, 30_000],
+  [60_000, Infinity, 10_000],
+  [Infinity, 60_000, 10_000],
+]) {
+  const given = `with connect and ACK timeouts of ${connectTimeout} and ${ackTimeout}`;
 
-  test(`4.1.9: with a \`connectTimeout\` of ${connectTimeout}, a credential function gets ${limit} ms`, async (t) => {
+  for (const [what, open] of [["socket that does not open", never], ["register without a response", () => new Wire("peer", "app")]]) {
+    test(`4.1.2: ${given}, a redial waits ${limit} ms for a ${what}`, async (t) => {
+      const { app, run, pauses } = setUp(t, { connectTimeout, ackTimeout }, open);
+      await app.connect("peer@one", { forever: true });
+      await run(limit + 1000);
+      assert.deepEqual(pauses(), [limit + 200]);
+    });
+  }
+
+  test(`4.1.9: ${given}, a credential function gets ${limit} ms`, async (t) => {
     const calls = [];
-    const { app, run } = setUp(t, { connectTimeout, auth: () => calls.push(performance.now()) && never() });
+    const { app, run } = setUp(t, { connectTimeout, ackTimeout, auth: () => calls.push(performance.now()) && never() });
     await app.connect("peer@127.0.0.1:1", { forever: true });
     await run(limit + 1000);
     assert.equal(calls[1] - calls[0], limit + 200);
   });
 }
 
-test("4.1.2: the first dial may take the whole `connectTimeout`", async (t) => {
+test("4.1.2: under a long `connectTimeout` alone, `connect` replaces a silent dial after 10 s", async (t) => {
+  const { app, run, pauses } = setUp(t, { connectTimeout: 300_000 });
+  watch(app.connect("peer@one"));
+  await run(21_000);
+  assert.deepEqual(pauses(), [10_100, 10_200]);
+});
+
+for (const [connectTimeout, limit] of [[10_000, 10_000], [15_000, 15_000], [300_000, 19_000]]) {
+  test(`4.1.2: with a \`connectTimeout\` of ${connectTimeout}, a dial whose socket opens after 9 s gets ${limit} ms`, async (t) => {
+    const open = () => new Promise((resolve) => setTimeout(resolve, 9000, new Wire("peer", "app")));
+    const { app, run, pauses } = setUp(t, { connectTimeout }, open);
+    await app.connect("peer@one", { forever: true });
+    await run(limit + 1000);
+    assert.deepEqual(pauses(), [limit + 200]);
+  });
+}
+
+test("4.1.2: the first dial may take the whole `connectTimeout` if `ackTimeout` is as long", async (t) => {
   const wire = new Wire("peer", "app");
-  const { app, run } = setUp(t, { connectTimeout: 60_000 }, () => wire);
+  const { app, run } = setUp(t, { connectTimeout: 60_000, ackTimeout: 60_000 }, () => wire);
   const connecting = watch(app.connect("peer@one"));
   await run(59_900);
   await wire.admit(native("1"));
@@ -109,9 +137,16 @@ async function online(t, options) {
   return { app, wire, advance, link: await connecting };
 }
 
-for (const [responseTimeout, limit] of [[1000, 10_000], [60_000, 60_000], [Infinity, 10_000]]) {
-  test(`4.5.4: with a \`responseTimeout\` of ${responseTimeout}, an unregister gets ${limit} ms`, async (t) => {
-    const { wire, advance, link } = await online(t, { responseTimeout });
+for (const [responseTimeout, ackTimeout, limit] of [
+  [1000, 60_000, 10_000],
+  [60_000, 10_000, 10_000],
+  [60_000, 60_000, 60_000],
+  [Infinity, 60_000, 10_000],
+]) {
+  const given = `with response and ACK timeouts of ${responseTimeout} and ${ackTimeout}`;
+
+  test(`4.5.4: ${given}, an unregister gets ${limit} ms`, async (t) => {
+    const { wire, advance, link } = await online(t, { responseTimeout, ackTimeout });
     watch(link.disconnect());
     await advance(limit - 1);
     assert.deepEqual([ofType(wire, "unregister").length, link.state], [1, "online"]);
@@ -119,8 +154,8 @@ for (const [responseTimeout, limit] of [[1000, 10_000], [60_000, 60_000], [Infin
     assert.equal(link.state, "dropped");
   });
 
-  test(`17.9: with a \`responseTimeout\` of ${responseTimeout}, the header function of a watch gets ${limit} ms`, async (t) => {
-    const { advance, link } = await online(t, { responseTimeout });
+  test(`17.9: ${given}, the header function of a watch gets ${limit} ms`, async (t) => {
+    const { advance, link } = await online(t, { responseTimeout, ackTimeout });
     const level = link.watch("level", {}, { headers: never });
     await advance(limit - 1);
     assert.equal(level.lastError, undefined);

@@ -103,7 +103,9 @@ impl Builder {
     ///
     /// Attempts follow each other quickly during an outage, so the function should cache a token that is costly to get. If it
     /// fails, panics or times out, the attempt fails with [`ConnectError::Credential`](crate::ConnectError::Credential), which
-    /// is retried like an unreachable peer. It has 10 s, or a longer `connect_timeout`. It is not called for a target without an app id.
+    /// is retried like an unreachable peer. It is not called for a target without an app id.
+    ///
+    /// It has 10 s. If both `connect_timeout` and `ack_timeout` are longer, but under a day, it has the shorter of them.
     ///
     /// ```
     /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }

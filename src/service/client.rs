@@ -86,9 +86,10 @@ impl Client {
     /// that expires. They win over those of [`with_header`](Self::with_header) and of earlier functions, and lose to a request's own.
     ///
     /// The function runs when the request is first polled, within its timeout, and requests leave in the order in which it finishes.
-    /// A request that then waits for its server keeps those headers. If the function fails, panics or takes 10 s or a longer
-    /// `response_timeout`, the request fails
+    /// A request that then waits for its server keeps those headers. If the function fails, panics or times out, the request fails
     /// unsent with [`HeaderFunction`](crate::RequestError::HeaderFunction), while a watch tries again.
+    ///
+    /// The function has 10 s. If both `response_timeout` and `ack_timeout` are longer, but under a day, it has the shorter of them.
     #[doc(alias("interceptor", "metadata"))]
     pub fn with_headers_from<F: HeaderFuture>(
         mut self,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use nacp::connection::MemoryTransport;
 use nacp::monitor::LinkState;
-use nacp::{Builder, HandlerError, NApp, RequestError, Undelivered};
+use nacp::{Builder, ConnectError, HandlerError, NApp, RequestError, Undelivered};
 use nacp_test_support::logs;
 use nacp_test_support::network::{Interface, Network};
 use tokio::time::{Instant, sleep};
@@ -77,6 +77,19 @@ async fn a_credential_function_has_the_longer_connect_timeout() {
     let _server = start(&network, "server", |it| it).await;
     let device = start(&network, "device", slow).await;
     device.connect("server@server").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_connect_timeout_alone_gives_a_credential_function_ten_seconds() {
+    let hanging: Tune = |it| {
+        it.config(|config| config.connect_timeout(5 * MINUTE))
+            .auth_with(std::future::pending::<io::Result<&str>>)
+    };
+    let device = start(&Arc::default(), "device", hanging).await;
+    let began = Instant::now();
+    let error = device.connect("server@server").await.unwrap_err();
+    assert!(matches!(error, ConnectError::Credential { .. }), "{error}");
+    assert_eq!(began.elapsed(), Duration::from_secs(10));
 }
 
 #[tokio::test(start_paused = true)]

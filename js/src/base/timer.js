@@ -8,12 +8,13 @@ export const MAX_TIMER = 2 ** 31 - 1;
 const DAY = 86_400_000;
 
 /**
- * Returns a time that a longer option extends. A day or more counts as disabled, because something that hangs would then never be retried.
+ * Returns a time that grows to the shortest of the options. A day or more counts as disabled, because something that hangs would then
+ * never be retried.
  * @param {number} time
- * @param {number} option
+ * @param {number[]} options
  */
-export function extendedBy(time, option) {
-  return option < DAY ? Math.max(time, option) : time;
+export function extendedBy(time, ...options) {
+  return Math.min(...options.map((option) => (option < DAY ? Math.max(time, option) : time)));
 }
 
 /** A timer that fires this many milliseconds late shows that the process was suspended or blocked (specification, rule 4.3.2). */

@@ -350,7 +350,8 @@ export class Link {
 
   /** Milliseconds for the response to an unregister, and for a header function. */
   get responseWait() {
-    return extendedBy(MIN_RESPONSE_WAIT, this.#napp.options.responseTimeout);
+    const { responseTimeout, ackTimeout } = this.#napp.options;
+    return extendedBy(MIN_RESPONSE_WAIT, responseTimeout, ackTimeout);
   }
 
   /** Extends a wait for the peer to suit the round trip. The peer controls that, so `ackTimeout` caps it. */

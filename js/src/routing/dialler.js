@@ -4,7 +4,7 @@
 import { isLocal, parseTarget } from "../transport/address.js";
 import { HandshakeRefusal, ProxyDenial, RequestError } from "../base/error.js";
 import { Failures } from "./failures.js";
-import { bind, register } from "./registering.js";
+import { USUAL_DIAL, bind, register, stepTimeout } from "./registering.js";
 import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 import { Sleeper, extendedBy } from "../base/timer.js";
 import { parsePeer } from "../wire/validation.js";
@@ -13,9 +13,7 @@ import { parsePeer } from "../wire/validation.js";
 const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway"]);
 /** Reasons that point to a mistake in the configuration: `connect` fails at once, and a reconnect warns. */
 const MISCONFIGURED = new Set([...FINAL, "expect-mismatch", "malformed", "no-route", "terminated"]);
-/** How long one try to register may take, unless `connectTimeout` is longer. */
-const LONGEST_TRY = 10_000;
-/** The part of that time that an address gets if another remains to be tried. It grows only if `ackTimeout` is longer too. */
+/** The part of `stepTimeout` that an address gets if another remains to be tried. */
 const FALLBACK_SHARE = 2 / 5;
 /** Milliseconds before a lost app is dialled again: at most this, doubling up to `maxReconnectDelay`. */
 const FIRST_WAIT = 100;
@@ -101,12 +99,12 @@ export class Dialler {
   }
 
   get #longestTry() {
-    return extendedBy(LONGEST_TRY, this.#napp.options.connectTimeout);
+    return extendedBy(USUAL_DIAL, this.#napp.options.connectTimeout);
   }
 
-  /** The time for an address that is not the last. A long `connectTimeout` alone may mean a patient caller, who still wants a quick failover. */
+  /** The time for an address that is not the last. */
   get #failover() {
-    return FALLBACK_SHARE * Math.min(this.#longestTry, extendedBy(LONGEST_TRY, this.#napp.options.ackTimeout));
+    return FALLBACK_SHARE * stepTimeout(this.#napp.options);
   }
 
   /**

@@ -10,8 +10,17 @@ import { LimitError } from "../base/limits.js";
 import { Deadline, extendedBy } from "../base/timer.js";
 import { hasEnvelope } from "../wire/validation.js";
 
-/** The least milliseconds for the functions that supply the credentials of one dial. */
-const CREDENTIAL_TIMEOUT = 10_000;
+/** Milliseconds for one dial with the default options. */
+export const USUAL_DIAL = 10_000;
+
+/**
+ * Returns the milliseconds for each step of a dial: obtaining the credentials, opening the socket, and the register. A long
+ * `connectTimeout` alone may mean a patient caller, who still wants a dial that hangs to be replaced soon.
+ * @param {{ connectTimeout: number, ackTimeout: number }} options
+ */
+export function stepTimeout({ connectTimeout, ackTimeout }) {
+  return extendedBy(USUAL_DIAL, connectTimeout, ackTimeout);
+}
 
 /**
  * Passes each encoded message of a connection to `receive`, starting with the `early` ones, and closes the connection if that throws.
@@ -102,19 +111,20 @@ export function register(napp, { address, credentials, to, payload, share, sent,
       opening.abort();
       channel?.close();
     };
-    const allow = (time) => {
+    const timeout = stepTimeout(napp.options);
+    const beginStep = (left = Infinity) => {
       timer?.cancel();
-      timer = new Deadline(() => fail("response-timeout"), time);
+      timer = new Deadline(() => fail("response-timeout"), Math.min(timeout, left));
     };
     signal?.addEventListener("abort", () => {
       opening.abort("obsolete");
       fail("session-lost");
     });
-    const { connectTimeout } = napp.options;
-    const security = { tls: napp.tls, app: to, failed: napp.failedEndpoints, connectTimeout, proxy: napp.httpProxy, onnote: (text) => (note = text) };
+    const security = { tls: napp.tls, app: to, failed: napp.failedEndpoints, timeout, proxy: napp.httpProxy, onnote: (text) => (note = text) };
     const greet = (opened, auth) => {
       // It may have taken too long.
       if (isOver) return opened.close();
+      beginStep(share.limit - (performance.now() - share.dialledAt));
       channel = opened;
       channel.onclose = (reason) => fail(opened.refusal ?? reason);
       const request = napp.message("register", to, {}, auth === undefined ? payload : { ...payload, auth });
@@ -134,11 +144,11 @@ export function register(napp, { address, credentials, to, payload, share, sent,
     const open = ({ auth, headers }) => {
       if (isOver) return;
       share.dialledAt = performance.now();
-      allow(share.limit);
+      beginStep(share.limit);
       napp.open(address, opening.signal, { ...security, headers }).then((opened) => greet(opened, auth)).catch(fail);
     };
     if (areFixed(credentials)) return open(credentials);
-    allow(extendedBy(CREDENTIAL_TIMEOUT, connectTimeout));
+    beginStep();
     note = "the `auth` or `httpHeaders` function has not returned";
     obtain(credentials, address).finally(() => (note = undefined)).then(open).catch(fail);
   });

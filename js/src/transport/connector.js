@@ -6,16 +6,13 @@
 import dns from "node:dns";
 import net from "node:net";
 import { platform } from "node:process";
-import { extendedBy } from "../base/timer.js";
 
 /** Milliseconds until the next address starts beside those that are still connecting, as the RFC recommends. */
 const ATTEMPT_DELAY = 250;
 /** The same before an address that has failed. A frozen host nearby would otherwise overtake a distant one every time. */
 const FAILED_DELAY = 2000;
-/** How long silent addresses are awaited once another has refused. Its server may be starting, and only a new dial finds out. */
-const REFUSED_WAIT = 2000;
-/** The `connectTimeout` for which that applies. A longer one extends it in proportion. */
-const USUAL_TIMEOUT = 10_000;
+/** The part of the timeout for which silent addresses are awaited once another has refused. Its server may be starting, and only a new dial finds out. */
+const REFUSED_SHARE = 1 / 5;
 const MAX_FAILED = 1024;
 
 /** One dial. */
@@ -38,12 +35,12 @@ export class Connector {
    *   `obsolete` it does not count.
    * @param {object} [options]
    * @param {Set<string>} [options.failed] The endpoints that have failed, least recent first. An app's dials share it.
-   * @param {number} [options.connectTimeout]
+   * @param {number} [options.timeout] Milliseconds that the caller allows for opening a socket.
    */
-  constructor(signal, { failed = new Set(), connectTimeout = USUAL_TIMEOUT } = {}) {
+  constructor(signal, { failed = new Set(), timeout = 10_000 } = {}) {
     this.#signal = signal;
     this.#failed = failed;
-    this.#refusedWait = (REFUSED_WAIT * extendedBy(USUAL_TIMEOUT, connectTimeout)) / USUAL_TIMEOUT;
+    this.#refusedWait = REFUSED_SHARE * timeout;
   }
 
   /**

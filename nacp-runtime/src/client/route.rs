@@ -77,7 +77,8 @@ impl Route {
 
     /// Adds a function that is awaited before each request is sent. Its headers win over the route's, and lose to the request's.
     ///
-    /// If it fails, panics or takes 10 s or a longer `response_timeout`, the request fails with [`RequestError::HeaderFunction`].
+    /// It has 10 s. If both `response_timeout` and `ack_timeout` are longer, but under a day, it has the shorter of them. If it
+    /// fails, panics or times out, the request fails with [`RequestError::HeaderFunction`].
     pub fn add_header_function<F>(&mut self, function: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = Result<Headers, Box<dyn Error + Send + Sync>>> + Send + 'static,

@@ -29,12 +29,13 @@ pub struct Waits {
 impl Waits {
     pub(crate) fn new(config: &Config) -> Self {
         let options = config.waits();
-        // A long `connect_timeout` alone may only mean a patient caller, who still expects a quick failover.
-        let silence = options.connect_timeout.min(options.ack_timeout);
+        // One long timeout may only mean a patient caller, who still expects a quick retry. A slow network needs a long ACK timeout too.
+        let connect = options.connect_timeout.min(options.ack_timeout);
+        let response = options.response_timeout.min(options.ack_timeout);
         Self {
-            address: ADDRESS.max(silence / 5 * 2),
-            credential: FUNCTION.max(options.connect_timeout),
-            headers: FUNCTION.max(options.response_timeout),
+            address: ADDRESS.max(connect / 5 * 2),
+            credential: FUNCTION.max(connect),
+            headers: FUNCTION.max(response),
             longest_backoff: options.longest_backoff,
             reconnect_grace: options.reconnect_grace,
         }
@@ -48,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_grows_with_its_option_unless_that_is_disabled() {
+    fn a_wait_grows_with_its_option_and_the_ack_timeout_unless_they_are_disabled() {
         let seconds = |[connect, ack, response]: [Duration; 3]| {
             let config = Config::new(AppId::new("a").unwrap()).connect_timeout(connect);
             let waits = Waits::new(&config.ack_timeout(ack).response_timeout(response));
@@ -58,7 +59,9 @@ mod tests {
         assert_eq!(seconds([short; 3]), [4, 10, 10]);
         assert_eq!(seconds([usual; 3]), [4, 10, 10]);
         assert_eq!(seconds([long; 3]), [24, 60, 60]);
-        assert_eq!(seconds([long, usual, usual]), [4, 60, 10]);
+        assert_eq!(seconds([long, usual, long]), [4, 10, 10]);
+        assert_eq!(seconds([long, long, usual]), [24, 60, 10]);
+        assert_eq!(seconds([usual, long, long]), [4, 10, 60]);
         assert_eq!(seconds([Duration::MAX; 3]), [4, 10, 10]);
     }
 }
