@@ -102,7 +102,7 @@ fn every_seed_keeps_every_promise() {
     if let Some(seed) = replayed_seed() {
         return replay(seed);
     }
-    let mut sweep = Sweep::new(FULL_SEEDS, &[2299, 9894]);
+    let mut sweep = Sweep::new(FULL_SEEDS, &[2299, 9894, 1_925_221_441]);
     for seed in sweep.seeds() {
         sweep.record(seed, failure(&Plan::new(seed)));
     }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use nacp_proto::{Body, MessageId, RequestKind, Response, Signal};
+use nacp_proto::{Body, Message, MessageId, RequestKind, Response, Signal};
 use nacp_test_support::link::{Dice, Hand, World, app, id, ms, payload};
 use serde_json::json;
 
 use super::plan::{Host, name};
+
+const NAME: &str = "mallory";
 
 #[derive(Debug)]
 pub(crate) struct Neighbour {
@@ -68,7 +70,7 @@ impl Neighbour {
 
     /// Connects: as itself, as a gateway, or in an honest name.
     fn come(&mut self, world: &mut World, hosts: usize) -> Hand {
-        let mut hand = world.hand(self.visits, "mallory");
+        let mut hand = world.hand(self.visits, NAME);
         hand.is_gateway = self.dice.one_in(3);
         if self.dice.one_in(2) {
             hand.native = None;
@@ -86,6 +88,17 @@ impl Neighbour {
             hand.hang_up(world);
         }
     }
+}
+
+/// Counts the neighbour's messages that a gateway has relayed, and that an open connection has not taken yet.
+pub(crate) fn queued_messages(world: &World) -> usize {
+    let ways = (world.wires.iter()).flat_map(|wire| wire.ways.iter().zip(wire.gone));
+    let open = ways.filter(|(_, is_gone)| !is_gone);
+    let queued = open.flat_map(|(way, _)| way.outbox.iter().flatten());
+    queued
+        .filter_map(|bytes| Message::decode(bytes).ok())
+        .filter(|decoded| decoded.envelope().from.as_str() == NAME)
+        .count()
 }
 
 fn request() -> Body {

@@ -6,6 +6,7 @@ use nacp_link::{LinkInfo, LinkState, Load};
 use nacp_proto::Decoded;
 use nacp_test_support::link::{Crossing, End, Stop, app, ms, secs};
 
+use super::neighbour::queued_messages;
 use super::plan::{HEARTBEAT, Host, Step, name};
 use super::run::Run;
 
@@ -37,12 +38,27 @@ impl Run {
             self.request((from, to), (ms(1), 1), None, "work", 0);
         }
         self.world.run();
+        self.await_floods();
         self.run_until(self.world.at() + secs(60));
         if let Some(text) = self.checks.unsettled() {
             self.checks.fail("never settled", &text);
         }
         if let Some(host) = self.unnamed.values().min() {
             self.checks.fail("a connect never settles", name(*host));
+        }
+    }
+
+    /// A gateway relays in order of arrival, so calls wait until a slow line has carried the neighbour's floods. It must keep doing so.
+    fn await_floods(&mut self) {
+        let mut queued = queued_messages(&self.world);
+        while queued > 0 && self.checks.failure.is_none() {
+            self.run_until(self.world.at() + secs(5));
+            let left = queued_messages(&self.world);
+            if left >= queued {
+                let text = format!("{queued} messages, then {left}");
+                self.checks.fail("a relay is stuck", &text);
+            }
+            queued = left;
         }
     }
 
