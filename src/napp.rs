@@ -373,7 +373,8 @@ impl NApp {
     /// online peers within the [response timeout](crate::Builder::response_timeout). Remaining
     /// operations then fail with `terminated`, and all sockets are closed.
     ///
-    /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits up to 2 s for their workers.
+    /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits for their workers, for up to 2 s or three round
+    /// trips, whichever is longer.
     ///
     /// It then releases its job store and its generated name, so that a successor can open them. Stored and
     /// [limited](crate::Builder::at_most) jobs have 10 s to stop first; one that runs longer keeps both until it returns.

@@ -52,7 +52,7 @@ pub enum CredentialError {
     /// It panicked.
     #[error("the credential function panicked")]
     Panicked,
-    /// It did not finish within 10 s, and its future was dropped.
+    /// It did not finish in time, by default within 10 s, and its future was dropped.
     #[error("the credential function timed out")]
     TimedOut,
 }
