@@ -90,15 +90,16 @@ impl Neighbour {
     }
 }
 
-/// Counts the neighbour's messages that a gateway has relayed, and that an open connection has not taken yet.
-pub(crate) fn queued_messages(world: &World) -> usize {
+/// Returns the ids of the neighbour's messages that a gateway has relayed, and that an open connection has not taken yet.
+pub(crate) fn queued_messages(world: &World) -> Vec<MessageId> {
     let ways = (world.wires.iter()).flat_map(|wire| wire.ways.iter().zip(wire.gone));
     let open = ways.filter(|(_, is_gone)| !is_gone);
     let queued = open.flat_map(|(way, _)| way.outbox.iter().flatten());
     queued
         .filter_map(|bytes| Message::decode(bytes).ok())
         .filter(|decoded| decoded.envelope().from.as_str() == NAME)
-        .count()
+        .map(|decoded| decoded.envelope().id.clone())
+        .collect()
 }
 
 fn request() -> Body {

@@ -1,5 +1,6 @@
 //! Invariants that must hold once the faults have stopped.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use nacp_link::{LinkInfo, LinkState, Load};
@@ -50,10 +51,14 @@ impl Run {
 
     /// A gateway relays in order of arrival, so calls wait until a slow line has carried the neighbour's floods. It must keep doing so.
     fn await_floods(&mut self) {
-        let mut queued = queued_messages(&self.world);
+        let ids = queued_messages(&self.world);
+        let mut queued = ids.len();
+        if HashSet::<_>::from_iter(ids).len() < queued {
+            self.checks.fail("a relay repeats", "the neighbour's flood");
+        }
         while queued > 0 && self.checks.failure.is_none() {
             self.run_until(self.world.at() + secs(5));
-            let left = queued_messages(&self.world);
+            let left = queued_messages(&self.world).len();
             if left >= queued {
                 let text = format!("{queued} messages, then {left}");
                 self.checks.fail("a relay is stuck", &text);
