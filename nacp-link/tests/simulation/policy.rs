@@ -6,11 +6,9 @@ use nacp_test_support::link::app;
 use super::plan::{Host, name};
 use super::run::Run;
 
-/// What entitles an app to come online at one process through a gateway.
+/// What entitles an app that a process has not addressed to come online there through a gateway.
 #[derive(Debug, Default)]
 pub(super) struct Access {
-    /// Whether a message of the process has opened the link.
-    is_addressed: bool,
     /// For each unused admission behind a gateway, how many events the node had told before it.
     admissions: Vec<usize>,
 }
@@ -31,21 +29,16 @@ impl Run {
         self.plan.revokes() && asked.gateway.is_some() && is_due
     }
 
-    pub(super) fn record_send(&mut self, from: Host, to: Host) {
-        if !self.has_link(from, to) {
-            self.access(from, to).is_addressed = true;
-        }
-    }
-
     pub(super) fn record_verdict(&mut self, host: Host, asked: &Authorize, verdict: Verdict) {
         let Some(of) = self.host_of(&asked.app) else {
             return;
         };
-        let (has_link, told) = (self.has_link(host, of), self.world.sites[host].events.len());
-        let access = self.access(host, of);
-        access.is_addressed &= has_link;
+        if !self.has_link(host, of) {
+            self.world.sites[host].addressed.remove(&asked.app);
+        }
         if asked.gateway.is_some() && verdict == Verdict::Admit {
-            access.admissions.push(told);
+            let told = self.world.sites[host].events.len();
+            self.access(host, of).admissions.push(told);
         }
     }
 
@@ -54,10 +47,11 @@ impl Run {
         let link = self.world.sites[host].node.link(&app(name(of)));
         let is_relayed = link.is_some_and(|link| link.gateway.is_some());
         let is_dialled = self.plan.dials.contains(&(host, of));
+        let is_addressed = self.world.sites[host].addressed.contains(&app(name(of)));
         let access = self.access(host, of);
         let is_admitted = access.admissions.iter().any(|at| *at < told);
         access.admissions.retain(|at| *at >= told);
-        if is_relayed && !(is_admitted || is_dialled || access.is_addressed) {
+        if is_relayed && !(is_admitted || is_dialled || is_addressed) {
             let text = format!("{} is online at {}", name(of), name(host));
             self.checks.fail("a route bypasses the policy", &text);
         }

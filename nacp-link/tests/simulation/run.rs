@@ -87,7 +87,7 @@ pub(crate) struct Run {
     down: HashSet<Host>,
     weather: HashMap<(Host, Host), Weather>,
     /// Ways that nothing passes any more.
-    dead: HashSet<(usize, usize)>,
+    pub(super) dead: HashSet<(usize, usize)>,
     pub(super) flaps: HashMap<(Host, Host), u32>,
     /// The name and the next number of each remote subscription.
     hits: HashMap<SubscriptionId, (usize, u64)>,
@@ -561,7 +561,6 @@ impl Run {
         }
         let number = self.checks.sent.len();
         self.note(|| format!("{} sends {}: #{number} {kind:?}", name(from), name(to)));
-        self.record_send(from, to);
         let evicted = self.evictions(from);
         let token = send(&mut self.world, format!("#{number}"));
         self.check_evictions(from, evicted);

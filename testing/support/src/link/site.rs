@@ -1,6 +1,6 @@
 //! A node, its simulated driver, and its recorded events.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use nacp_link::{
@@ -54,6 +54,8 @@ pub struct Site {
     pub links: Vec<(Duration, LinkChange)>,
     pub closes: Vec<(Duration, usize, Close)>,
     pub registered: Vec<(Duration, PeerId, bool)>,
+    /// The apps to which a user has sent while there was no link, possibly after waiting for room on an earlier one.
+    pub addressed: HashSet<AppId>,
     /// Connections that were asked for and not made.
     pub dials: VecDeque<DialId>,
     /// What became of requests, signals and subscribes that the node has taken.
@@ -86,6 +88,7 @@ impl Site {
             links: Vec::new(),
             closes: Vec::new(),
             registered: Vec::new(),
+            addressed: HashSet::new(),
             dials: VecDeque::new(),
             requests: HashMap::new(),
             streams: HashMap::new(),
@@ -102,6 +105,7 @@ impl Site {
         (self.is_running, self.is_dead) = (true, false);
         self.running.clear();
         self.listeners.clear();
+        self.addressed.clear();
         self.dials.clear();
         self.callers.clear();
         self.peers.clear();

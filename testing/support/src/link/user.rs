@@ -34,6 +34,9 @@ impl Site {
     pub(super) fn retry(&mut self, at: Duration, now: Instant, to: &AppId) {
         while let Some((token, send)) = self.callers.get(to).and_then(|callers| callers.front()) {
             let (token, send) = (*token, send.clone());
+            if !matches!(send, Send::Process(..)) && self.node.link(to).is_none() {
+                self.addressed.insert(to.clone());
+            }
             match self.submit(now, to, token, &send) {
                 Err(Refused::Full) => return,
                 Err(Refused::Undelivered(reason)) => {
