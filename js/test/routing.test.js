@@ -167,7 +167,8 @@ test("when introductions cross on two gateways, the smaller id follows the other
   const { app, wires: [, two] } = await setUp(t, {}, ["one", "two"]);
   const reaching = app.reach("peer");
   request(two, "NApp.introduce", native("1"));
-  assert.deepEqual(ofType(two, "response"), []);
+  // A peer that does not know this link can bind only on a response.
+  assert.deepEqual(two.heard.slice(-2).map(({ type }) => type), ["request", "response"]);
   two.answer(introductions(two)[0], native("1"));
   assert.equal((await reaching).via, "two");
 });
@@ -582,7 +583,7 @@ test("9.2.6: an introduction crosses this app's latest, although an earlier one 
   await advance(1000);
   one.answer(introductions(one)[0], native("1"));
   request(two, "NApp.introduce", native("1"));
-  assert.deepEqual([ofType(two, "response").length, introductions(two).length], [0, 1]);
+  assert.deepEqual([ofType(two, "response").length, introductions(two).length], [1, 1]);
   two.answer(introductions(two)[0], native("1"));
   // This would take the link back to a gateway that the app has left.
   one.answer(introductions(one)[1], native("1"));

@@ -43,6 +43,8 @@ pub(crate) struct Out {
     /// The wall clock at `now`, and when it next changes.
     unix_ms: f64,
     next_ms: Instant,
+    /// The `t` of the node's last introduction.
+    introduced_at: f64,
     /// The payload of every heartbeat, encoded once.
     heartbeat: Payload,
     /// Small messages share this buffer, which saves an allocation each.
@@ -93,6 +95,7 @@ impl Out {
             epoch: (epoch.0, epoch.1.round()),
             unix_ms: epoch.1.round(),
             next_ms: epoch.0,
+            introduced_at: f64::MIN,
             control: BytesMut::with_capacity(CONTROL_BUFFER),
             transmits: VecDeque::new(),
             events: VecDeque::new(),

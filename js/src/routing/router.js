@@ -445,7 +445,7 @@ export class Router {
     const resumes = isKnown && !introduction.isInDoubt && !introduction.hasGap && !awaitsTag;
     if (!resumes) this.#doubt(uplink, link, peer.link);
     introduction.admittedBy.add(uplink);
-    if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
+    const follows = hasCrossed && precedes(this.#napp.app, from);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
     const respond = () => {
@@ -454,13 +454,13 @@ export class Router {
       if (responseId && !isKnown) introduction.respondedTo(id);
       return responseId;
     };
-    if (resumes) {
+    if (resumes && !follows) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
       introduction.finish();
       link.readCurrent(undefined, payload);
       return link.reroute(this.#relay(uplink, link), respond);
     }
-    if (introduction.isUnanswered) introduction.retryBy = uplink;
+    if (introduction.isUnanswered && !follows) introduction.retryBy = uplink;
     else this.#introduce(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();

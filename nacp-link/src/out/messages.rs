@@ -81,6 +81,16 @@ impl Out {
         }
     }
 
+    /// Builds an introduction. Its `t` exceeds that of the last one, which may take a slower gateway (specification, 9.2.5).
+    pub(crate) fn introduction(&mut self, to: &AppId, body: Body) -> Message {
+        self.introduced_at = self.unix_ms.max(self.introduced_at + 1.0);
+        let id = self.id();
+        Message {
+            time: Some(self.introduced_at),
+            ..self.message(id, to, body)
+        }
+    }
+
     pub(crate) const fn unix_ms(&self) -> f64 {
         self.unix_ms
     }

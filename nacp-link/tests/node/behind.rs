@@ -519,6 +519,24 @@ fn other_messages_do_not_keep_the_retries_on_a_gateway_that_may_carry_only_one_d
     assert_eq!(times(&world, &second, "introduce"), [1]);
 }
 
+/// An app that does not know our link can bind only on a response, and would wait for its retry.
+#[test]
+fn the_smaller_id_responds_to_a_crossing_introduction_after_following_it() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    second.ack_all(&mut world, false);
+    world.signal(0, "z", "m1");
+    world.run();
+    assert_eq!(times(&world, &first, "introduce"), [0]);
+    let mark = world.mark();
+    say(&mut world, &second, "z", introduce(&native(&first, 1)));
+    assert_eq!(
+        second.heard_since(&world, mark),
+        ["ack introduce", "introduce", "answer introduce"]
+    );
+    assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
+}
+
 #[test]
 fn an_introduction_crosses_our_latest_although_an_earlier_one_is_answered() {
     let (mut world, first) = with_hand();
@@ -585,6 +603,23 @@ fn of_two_introductions_by_two_gateways_the_later_counts_however_fast_they_are()
     }
     let link = world.sites[0].node.link(&app("z")).unwrap();
     assert_eq!(link.gateway, Some(app("h")));
+}
+
+/// With equal times, the app would take the gateway of whichever arrives last, and we that of the later one.
+#[test]
+fn introductions_of_one_millisecond_have_increasing_times() {
+    let (mut world, first) = with_hand();
+    let second = world.chosen(0, "h", true);
+    world.signal(0, "z", "m1");
+    world.run();
+    say(&mut world, &second, "z", introduce(&native(&first, 1)));
+    let [earlier, later] = [first, second].map(|hand| {
+        let mut said = world.crossings_since(0, hand.wire, 1 - hand.end);
+        let introduction = said.find(|crossing| crossing.line == "introduce").unwrap();
+        assert_eq!(introduction.at, ms(0));
+        introduction.message().time.unwrap()
+    });
+    assert_eq!(later - earlier, 1.0);
 }
 
 #[test]

@@ -189,7 +189,7 @@ fn an_app_that_is_not_admitted_cannot_fail_a_call_with_no_route() {
 }
 
 #[test]
-fn an_app_is_asked_to_replay_what_it_has_sent_while_the_policy_decided() {
+fn an_app_is_asked_once_to_replay_what_it_has_sent_while_the_policy_decided() {
     let mut world = start(true);
     let (gateway, client) = lose_client(&mut world);
     world.sites[SERVER].verdict = None;
@@ -209,6 +209,14 @@ fn an_app_is_asked_to_replay_what_it_has_sent_while_the_policy_decided() {
         }
     }
     assert_eq!(heard, [false, true]);
+    answer_introduction(&mut world, &gateway, client.info().to_introduction());
+    // The disregarded response has caused a probe of the gateway.
+    gateway.answer_heartbeat(&mut world);
+    world.run();
+    let mark = world.mark();
+    world.advance(secs(30));
+    assert_eq!(world.state(SERVER, "c"), Some(LinkState::Online));
+    assert_eq!(gateway.heard_since(&world, mark), [""; 0]);
 }
 
 #[test]

@@ -97,7 +97,7 @@ impl Introduction {
         self.turn = turn;
     }
 
-    /// Stops retrying, because no gateway is online.
+    /// Stops retrying, because no gateway is online, or a link that is online has its response.
     pub(crate) const fn stop(&mut self) {
         self.next = None;
     }

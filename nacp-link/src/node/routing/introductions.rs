@@ -109,14 +109,15 @@ impl Node {
             payload,
             options: None,
         };
-        let id = peer.send_bulk(&app, body, &mut self.out);
+        let message = self.out.introduction(&app, body);
+        peer.send_bulk_message(&message, &mut self.out);
         let response_time = self.response_time_by(key, by);
         let unanswered = self.links.get_mut(key).and_then(|link| {
             self.out.touch(key);
             let introduction = link.session_mut().introduction_mut();
             let pause = introduction.pause(self.config.longest_backoff);
             introduction.retry_at(self.out.after(pause.max(response_time)));
-            introduction.sent(self.out.now(), id, by)
+            introduction.sent(self.out.now(), message.id, by)
         });
         if let Some(gateway) = unanswered {
             self.refusals.remove(&app);
@@ -255,12 +256,11 @@ impl Node {
         }
         if has_crossed && self.config.app_id < *app {
             // Introductions have crossed on two gateways, and both sides must choose the same.
-            return self.send_introduction(key, Some(*gateway));
-        }
-        if resumes && self.turn_down_other_user(app, introduced.user_tag.clone(), *gateway) {
-            return;
-        }
-        if resumes {
+            self.send_introduction(key, Some(*gateway));
+        } else if resumes {
+            if self.turn_down_other_user(app, introduced.user_tag.clone(), *gateway) {
+                return;
+            }
             self.apply_terms(key, terms);
             if let Some((link, payload)) = self.links.get_mut(key).zip(introduced.payload.as_ref())
             {
@@ -417,7 +417,9 @@ impl Node {
                 tracing::warn!(target: "nacp::refused", %app, bytes, limit, "the declarations of an app behind a gateway exceed max_decl_bytes");
             }
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
-            if is_small && link.own_peer().is_none() && !is_there {
+            if is_there {
+                link.session_mut().introduction_mut().stop();
+            } else if is_small && link.own_peer().is_none() {
                 self.bind_by(key, gateway, info, id, &response.payload);
             }
         }
