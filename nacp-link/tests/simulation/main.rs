@@ -37,6 +37,20 @@ use run::Run;
 /// The mutation tests need at most 400.
 const FULL_SEEDS: u64 = 400;
 
+const RARE_SEEDS: &[u64] = &[
+    2299,
+    9894,
+    1_925_221_441,
+    1_925_402_159,
+    1_925_402_467,
+    1_925_403_319,
+    1_925_405_743,
+    1_925_406_778,
+    1_925_407_100,
+    1_925_424_723,
+    1_925_430_727,
+];
+
 /// Runs a plan, as far as it gets.
 fn run(plan: &Plan, is_told: bool) -> Run {
     let mut run = Run::new(plan.clone(), is_told);
@@ -102,7 +116,7 @@ fn every_seed_keeps_every_promise() {
     if let Some(seed) = replayed_seed() {
         return replay(seed);
     }
-    let mut sweep = Sweep::new(FULL_SEEDS, &[2299, 9894, 1_925_221_441]);
+    let mut sweep = Sweep::new(FULL_SEEDS, RARE_SEEDS);
     for seed in sweep.seeds() {
         sweep.record(seed, failure(&Plan::new(seed)));
     }

@@ -1,5 +1,6 @@
 //! A hostile peer that is admitted under its own id and tries to harm the others.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use nacp_proto::{Body, Message, MessageId, RequestKind, Response, Signal};
@@ -90,16 +91,36 @@ impl Neighbour {
     }
 }
 
-/// Returns the ids of the neighbour's messages that a gateway has relayed, and that an open connection has not taken yet.
-pub(crate) fn queued_messages(world: &World) -> Vec<MessageId> {
-    let ways = (world.wires.iter()).flat_map(|wire| wire.ways.iter().zip(wire.gone));
-    let open = ways.filter(|(_, is_gone)| !is_gone);
-    let queued = open.flat_map(|(way, _)| way.outbox.iter().flatten());
-    queued
-        .filter_map(|bytes| Message::decode(bytes).ok())
-        .filter(|decoded| decoded.envelope().from.as_str() == NAME)
-        .map(|decoded| decoded.envelope().id.clone())
-        .collect()
+/// The neighbour's messages that a gateway has relayed, and that a working connection has not taken yet.
+#[derive(Debug, Default)]
+pub(crate) struct Floods {
+    /// Counts them, and the other messages ahead of them.
+    pub(crate) queued: usize,
+    pub(crate) has_repeat: bool,
+}
+
+impl Floods {
+    pub(crate) fn of(world: &World, dead: &HashSet<(usize, usize)>) -> Self {
+        let (mut floods, mut ids) = (Self::default(), HashSet::new());
+        let ways = (0..world.wires.len()).flat_map(|wire| [(wire, 0), (wire, 1)]);
+        for (wire, end) in ways.filter(|way| !dead.contains(way)) {
+            let wire = &world.wires[wire];
+            if wire.gone[end] {
+                continue;
+            }
+            let mut last = 0;
+            for (place, bytes) in (1..).zip(wire.ways[end].outbox.iter().flatten()) {
+                if let Ok(decoded) = Message::decode(bytes)
+                    && decoded.envelope().from.as_str() == NAME
+                {
+                    floods.has_repeat |= !ids.insert(decoded.envelope().id.clone());
+                    last = place;
+                }
+            }
+            floods.queued += last;
+        }
+        floods
+    }
 }
 
 fn request() -> Body {

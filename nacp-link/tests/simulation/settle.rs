@@ -1,13 +1,12 @@
 //! Invariants that must hold once the faults have stopped.
 
-use std::collections::HashSet;
 use std::time::Duration;
 
-use nacp_link::{LinkInfo, LinkState, Load};
+use nacp_link::{Event, LinkInfo, LinkState, Load};
 use nacp_proto::Decoded;
 use nacp_test_support::link::{Crossing, End, Stop, app, ms, secs};
 
-use super::neighbour::queued_messages;
+use super::neighbour::Floods;
 use super::plan::{HEARTBEAT, Host, Step, name};
 use super::run::Run;
 
@@ -17,10 +16,11 @@ impl Run {
     pub(crate) fn finish(&mut self) {
         self.run_until(self.plan.healed());
         self.flaps.clear();
-        self.run_until(self.plan.healed() + 2 * HEARTBEAT + secs(20));
+        self.await_floods();
+        self.run_until(self.world.at() + 2 * HEARTBEAT + secs(20));
         self.check_recovery();
         self.check_dropped_calls();
-        let before = self.sent();
+        let before = self.activity();
         self.run_until(self.world.at() + 3 * HEARTBEAT);
         if self.checks.failure.is_none() {
             self.check_quiet(before);
@@ -39,7 +39,6 @@ impl Run {
             self.request((from, to), (ms(1), 1), None, "work", 0);
         }
         self.world.run();
-        self.await_floods();
         self.run_until(self.world.at() + secs(60));
         if let Some(text) = self.checks.unsettled() {
             self.checks.fail("never settled", &text);
@@ -49,16 +48,16 @@ impl Run {
         }
     }
 
-    /// A gateway relays in order of arrival, so calls wait until a slow line has carried the neighbour's floods. It must keep doing so.
+    /// A gateway relays in order of arrival, so the neighbour's floods are a fault until a slow line has carried them. It must keep doing so.
     fn await_floods(&mut self) {
-        let ids = queued_messages(&self.world);
-        let mut queued = ids.len();
-        if HashSet::<_>::from_iter(ids).len() < queued {
+        let floods = Floods::of(&self.world, &self.dead);
+        if floods.has_repeat {
             self.checks.fail("a relay repeats", "the neighbour's flood");
         }
+        let mut queued = floods.queued;
         while queued > 0 && self.checks.failure.is_none() {
             self.run_until(self.world.at() + secs(5));
-            let left = queued_messages(&self.world).len();
+            let left = Floods::of(&self.world, &self.dead).queued;
             if left >= queued {
                 let text = format!("{queued} messages, then {left}");
                 self.checks.fail("a relay is stuck", &text);
@@ -121,19 +120,22 @@ impl Run {
         }
     }
 
-    /// Messages of all nodes to honest ones, without those of the control lane.
-    fn sent(&self) -> u64 {
+    /// Counts the messages of all nodes to honest ones, without those of the control lane, and the questions to their policies, which
+    /// reveal introductions.
+    fn activity(&self) -> (u64, usize) {
         let links = self
             .pairs()
             .into_iter()
             .filter_map(|(a, b)| self.link(a, b));
-        links.map(|link| link.messages_out).sum()
+        let events = self.world.sites.iter().flat_map(|site| &site.events);
+        let questions = events.filter(|(_, event)| matches!(event, Event::Authorize(_)));
+        (links.map(|link| link.messages_out).sum(), questions.count())
     }
 
-    fn check_quiet(&mut self, before: u64) {
-        let sent = self.sent();
-        if sent != before {
-            let text = format!("{before} messages, then {sent}");
+    fn check_quiet(&mut self, before: (u64, usize)) {
+        let after = self.activity();
+        if after != before {
+            let text = format!("{before:?} messages and questions, then {after:?}");
             self.checks.fail("not quiet", &text);
         }
     }
