@@ -470,6 +470,11 @@ export class Link {
     this.bind(relay, { ...this.#theirs, decl: this.decl }, { greet });
   }
 
+  /** Sends everything that is unacknowledged again, on the same route. */
+  replay() {
+    this.#sender.open(this.channel);
+  }
+
   /** Sends a heartbeat now, so that the ACK timeout detects a dead connection. */
   probe() {
     if (this.state === "online" && !this.#heartbeat.isUnanswered) this.#heartbeat.send();

@@ -45,9 +45,11 @@ export class Introduction {
 
   /** @type {Uplink | undefined} The gateway of the latest introduction. */
   uplink;
-  /** @type {Uplink | undefined} The gateway through which the app has introduced itself since then. */
+  /** @type {Uplink | undefined} The gateway through which the app has introduced itself or responded since then. */
   retryBy;
   isUnanswered = false;
+  /** Whether an introduction of the app has crossed the latest. */
+  wasCrossed = false;
   /** Whether the app has introduced itself with an unknown link since it was last online. */
   isInDoubt = false;
   /** Whether a message was dropped while `admit` decided on an introduction. The next would overtake it, so only a response counts. */
@@ -75,7 +77,7 @@ export class Introduction {
     this.noRoute = new WeakSet();
     this.#forgetPromises();
     this.admittedBy = new WeakSet();
-    this.refusal = this.retryBy = this.#response = undefined;
+    this.refusal = this.#response = undefined;
   }
 
   /**
@@ -89,6 +91,7 @@ export class Introduction {
     this.uplink = uplink;
     this.retryBy = undefined;
     this.isUnanswered = true;
+    this.wasCrossed = false;
   }
 
   /**
@@ -232,7 +235,7 @@ export class Introduction {
     this.#forgetPromises();
     this.admittedBy = new WeakSet();
     for (const sent of this.#sent) sent.claimed = undefined;
-    this.failures = this.halfOpenBy = this.refusal = undefined;
+    this.failures = this.halfOpenBy = this.refusal = this.retryBy = undefined;
     clearTimeout(this.#timer);
     return this.#takeEarly();
   }

@@ -272,7 +272,17 @@ export class Router {
     if (link?.state !== "online") return this.#handleEarly(uplink, message);
     if (link.channel.gateway === gateway || !(link.isNative || this.#needsAdmission(link))) return link.receive(message);
     // A foreign app has replaced the native one. Anything else off the route is stale, and will be replayed on it.
-    if (!isNativeId(message.id)) link.lose("reintroduced");
+    if (isNativeId(message.id)) this.#recordGap(uplink, link);
+    else link.lose("reintroduced");
+  }
+
+  /**
+   * Remembers a message that is dropped while `admit` decides on an introduction through the same gateway.
+   * @param {Uplink} uplink
+   * @param {Link} link
+   */
+  #recordGap(uplink, link) {
+    if (this.#applicants.has(questionOf(uplink, link.app, "introduction"))) this.#introductionOf(link).hasGap = true;
   }
 
   /**
@@ -290,7 +300,7 @@ export class Router {
     if (!link) return;
     const introduction = this.#introductionOf(link);
     introduction.handleLife();
-    introduction.hasGap ||= this.#applicants.has(questionOf(uplink, link.app, "introduction"));
+    this.#recordGap(uplink, link);
     if (this.#isAdmitted(uplink, link) && !introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
     if (!introduction.isUnanswered) this.#introduce(link, uplink);
   }
@@ -410,6 +420,8 @@ export class Router {
    */
   #admitResponder(uplink, link) {
     const introduction = this.#introductionOf(link);
+    // Going offline sends an introduction. Through another gateway, it would move the app there, and need another admission.
+    if (link.state === "online") introduction.retryBy = uplink;
     link.lose("reintroduced");
     introduction.isUnanswered = true;
     this.#askPolicy(uplink, link.app, "response", (refusal) => {
@@ -439,13 +451,14 @@ export class Router {
     if (introduction.isOutdated(peer.instance, t)) return;
     introduction.handleLife();
     const hasCrossed = introduction.isCrossedBy(uplink);
+    introduction.wasCrossed ||= hasCrossed;
     // An app introduces itself before it has asked its policy again, so only its response names the user after a reauthentication.
     const awaitsTag = this.#napp.logins.isUnconfirmed(from) || (link.awaitsUser && peer.user !== undefined);
     const isKnown = link.knows(peer);
     const resumes = isKnown && !introduction.isInDoubt && !introduction.hasGap && !awaitsTag;
     if (!resumes) this.#doubt(uplink, link, peer.link);
     introduction.admittedBy.add(uplink);
-    const follows = hasCrossed && precedes(this.#napp.app, from);
+    if (hasCrossed && precedes(this.#napp.app, from)) this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
     const respond = () => {
@@ -454,13 +467,13 @@ export class Router {
       if (responseId && !isKnown) introduction.respondedTo(id);
       return responseId;
     };
-    if (resumes && !follows) {
+    if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
       introduction.finish();
       link.readCurrent(undefined, payload);
       return link.reroute(this.#relay(uplink, link), respond);
     }
-    if (introduction.isUnanswered && !follows) introduction.retryBy = uplink;
+    if (introduction.isUnanswered) introduction.retryBy = uplink;
     else this.#introduce(link, uplink);
     introduction.halfOpenBy = uplink;
     respond();
@@ -515,10 +528,13 @@ export class Router {
     if (link.dropIfOtherUser(peer.user) || link.dropIfDisplaced(peer)) return this.#searchAfterDrop(link, uplink);
     const roundTrip = performance.now() - sentAt;
     if (isBound) return link.recordRoundTrip(roundTrip);
-    const early = this.#introductionOf(link).finish();
+    const introduction = this.#introductionOf(link);
+    const early = introduction.finish();
     link.bind(this.#relay(uplink, link), { ...peer, size, source: `app ${link.app}` }, { roundTrip });
     if (link.isNative) link.readCurrent(id, payload);
     for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);
+    // The response may be older than the app's introduction through the other gateway, where it would then stay.
+    if (introduction.wasCrossed && link.state === "online") this.#introduce(link, uplink);
   }
 
   /**
@@ -609,6 +625,8 @@ export class Router {
     // The app ignores an introduction that is dated before another, and the wall clock can be set back.
     this.#introducedAt = Math.max(this.#introducedAt + 1, Date.now());
     this.#send(uplink, { ...message, t: this.#introducedAt });
+    // The app may bind on it after dropping earlier messages, which later ones must not overtake.
+    if (link.isNative && link.channel?.gateway === uplink.gateway) link.replay();
   }
 
   /**

@@ -119,6 +119,11 @@ impl Link {
         self.cx.is_visit
     }
 
+    /// Sends everything that is unacknowledged again, on the same route.
+    pub(crate) fn replay(&mut self, out: &mut Out) {
+        self.rewind(None, out);
+    }
+
     /// Returns everything that the last connection left unacknowledged to the backlog.
     fn rewind(&mut self, evidence: Option<Evidence>, out: &mut Out) {
         self.flush_events(out);

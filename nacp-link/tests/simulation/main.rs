@@ -19,6 +19,7 @@
 
 mod accounting;
 mod checks;
+mod crossing;
 mod enumeration;
 mod neighbour;
 mod plan;

@@ -48,6 +48,8 @@ pub(crate) struct Introduction {
     is_unanswered: bool,
     /// Whether the response to the latest is still to come, also after one to an earlier one.
     is_latest_open: bool,
+    /// Whether an introduction of the app has crossed the latest.
+    was_crossed: bool,
     /// Whether the app has introduced itself with an unknown link since it was last online.
     is_in_doubt: bool,
     /// Whether a notice of the app's return has caused the latest, and no notice of its absence has followed.
@@ -170,7 +172,7 @@ impl Introduction {
             at,
             claimed,
         });
-        (self.is_unanswered, self.is_latest_open) = (true, true);
+        (self.is_unanswered, self.is_latest_open, self.was_crossed) = (true, true, false);
         unanswered
     }
 
@@ -260,10 +262,16 @@ impl Introduction {
         has_crossed
     }
 
-    /// Returns whether the app's introduction through this gateway crosses one of ours, whose response would choose another.
-    pub(crate) fn is_crossed_by(&self, gateway: LinkKey) -> bool {
+    /// Records and returns whether the app's introduction through this gateway crosses one of ours, whose response would choose another.
+    pub(crate) fn cross(&mut self, gateway: LinkKey) -> bool {
         let is_open = self.is_unanswered || self.is_latest_open;
-        is_open && self.sent.back().is_some_and(|latest| latest.by != gateway)
+        let crosses = is_open && self.sent.back().is_some_and(|latest| latest.by != gateway);
+        self.was_crossed |= crosses;
+        crosses
+    }
+
+    pub(crate) const fn was_crossed(&self) -> bool {
+        self.was_crossed
     }
 
     /// Returns the gateway through which the app has yet to answer, although it has introduced itself.

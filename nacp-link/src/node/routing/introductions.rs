@@ -114,6 +114,10 @@ impl Node {
         let response_time = self.response_time_by(key, by);
         let unanswered = self.links.get_mut(key).and_then(|link| {
             self.out.touch(key);
+            if link.gateway() == Some(by) && link.session().native().is_some() {
+                // The app may bind on it after dropping earlier messages, which later ones must not overtake.
+                link.replay(&mut self.out);
+            }
             let introduction = link.session_mut().introduction_mut();
             let pause = introduction.pause(self.config.longest_backoff);
             introduction.retry_at(self.out.after(pause.max(response_time)));
@@ -235,7 +239,7 @@ impl Node {
         if link.session_mut().introduction_mut().is_outdated(*stamp) {
             return;
         }
-        let has_crossed = link.session().introduction().is_crossed_by(*gateway);
+        let has_crossed = link.session_mut().introduction_mut().cross(*gateway);
         let (is_known, state) = (link.session().matches(native), link.state());
         // The tag of an introduction can be older than our login. That of a response cannot.
         // Nor does it show that an app which has refused us admits us now.
@@ -243,7 +247,7 @@ impl Node {
             || self.logins.is_unconfirmed(app)
             || self.refusals.get(app).is_some();
         // The app was sending while the policy decided. Its next message would overtake those, which only a response makes it replay.
-        let has_gap = state != LinkState::Online
+        let has_gap = link.gateway() != Some(*gateway)
             && link.session().introduction().discarded() != introduced.discarded;
         let keeps_link = self.offer_terms(key, introduced.via(), &terms);
         if !keeps_link && state != LinkState::Online {
@@ -257,7 +261,8 @@ impl Node {
         if has_crossed && self.config.app_id < *app {
             // Introductions have crossed on two gateways, and both sides must choose the same.
             self.send_introduction(key, Some(*gateway));
-        } else if resumes {
+        }
+        if resumes {
             if self.turn_down_other_user(app, introduced.user_tag.clone(), *gateway) {
                 return;
             }
@@ -448,10 +453,15 @@ impl Node {
                 self.send_introduction(key, Some(gateway));
             }
         } else if let Some(link) = self.links.get_mut(key) {
+            let was_crossed = link.session().introduction().was_crossed();
             let resumed = link.identify(info, &mut self.out);
             link.session_mut().read_current(id, response);
             self.check_known_as(key, KnownAs::read(response).as_ref());
             self.come_online_by(key, gateway, resumed);
+            if was_crossed {
+                // The response may be older than the app's introduction through the other gateway, where it would then stay.
+                self.send_introduction(key, Some(gateway));
+            }
         }
     }
 
