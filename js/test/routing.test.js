@@ -590,6 +590,21 @@ test("9.2.6: an introduction crosses this app's latest, although an earlier one 
   assert.equal(app.links.get("peer").via, "two");
 });
 
+// The replay behind each retry would restart the ACK timeout.
+test("9.2.6: an online link does not retry the introduction that confirms its route", async (t) => {
+  const { app, wires: [one, two], advance } = await setUp(t, {}, ["one", "two"]);
+  one.name = two.name = "ann";
+  const reaching = app.reach("ann");
+  request(two, "NApp.introduce", native("1"));
+  one.answer(introductions(one)[0], native("1"));
+  const link = await reaching;
+  watch(link.request("work"));
+  await advance(9999);
+  assert.deepEqual([link.state, introductions(one).length, introductions(two).length], ["online", 2, 0]);
+  await advance(1);
+  assert.equal(link.state, "offline");
+});
+
 async function currentRequests(wire, info = native("1")) {
   const { since, open, until } = (await responseTo(wire, request(wire, "NApp.introduce", info))).payload;
   return { since, open, until };

@@ -665,7 +665,8 @@ export class Router {
    * @param {Introduction} introduction
    */
   #retry(link, introduction) {
-    if (link.state === "online" && !introduction.isUnanswered) return;
+    // The replay behind a retry would restart the ACK timeout, which detects a silent route anyway.
+    if (link.state === "online") return;
     const hasExpired = link.state === "dropped" && performance.now() - introduction.startedAt >= this.#napp.options.grace;
     if (hasExpired && !this.wants(link)) return this.#abandon(link, "no-route");
     if (introduction.isUnanswered && !introduction.isExplained) introduction.uplink?.gateway.probe();

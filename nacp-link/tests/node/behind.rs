@@ -537,6 +537,24 @@ fn the_smaller_id_responds_to_a_crossing_introduction_after_following_it() {
     assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
 }
 
+/// The replay behind each retry would restart the ACK timeout.
+#[test]
+fn an_online_link_does_not_retry_the_introduction_that_confirms_its_route() {
+    let mut world = World::with([quiet("zz")]);
+    let [first, second] = ["g", "h"].map(|name| world.chosen(0, name, true));
+    first.ack_all(&mut world, false);
+    world.signal(0, "z", "m1");
+    world.run();
+    say(&mut world, &second, "z", introduce(&native(&first, 1)));
+    answer_introduction(&mut world, &first, 1);
+    world.advance_to(ms(9_999));
+    assert_eq!(times(&world, &first, "introduce"), [0, 0]);
+    assert_eq!(times(&world, &second, "introduce"), []);
+    assert_eq!(world.state(0, "z"), Some(LinkState::Online));
+    world.advance(ms(1));
+    assert_eq!(world.state(0, "z"), Some(LinkState::Offline));
+}
+
 #[test]
 fn an_introduction_crosses_our_latest_although_an_earlier_one_is_answered() {
     let (mut world, first) = with_hand();

@@ -99,7 +99,7 @@ impl Introduction {
         self.turn = turn;
     }
 
-    /// Stops retrying, because no gateway is online, or a link that is online has its response.
+    /// Stops retrying, because no gateway is online, or the app is.
     pub(crate) const fn stop(&mut self) {
         self.next = None;
     }

@@ -61,9 +61,13 @@ impl Node {
     pub(crate) fn introduction_due(&mut self, key: LinkKey) {
         let app = self.links.get(key).map(Link::app);
         let until = app.and_then(|app| self.absent_until(self.out.now(), app));
-        match self.links.get_mut(key).filter(|_| until.is_some()) {
-            Some(link) => link.session_mut().introduction_mut().retry_at(until),
-            None => self.send_introduction(key, None),
+        match self.links.get_mut(key) {
+            // The replay behind a retry would restart the ACK timeout, which detects a silent route anyway.
+            Some(link) if link.state() == LinkState::Online => {
+                link.session_mut().introduction_mut().stop();
+            }
+            Some(link) if until.is_some() => link.session_mut().introduction_mut().retry_at(until),
+            _ => self.send_introduction(key, None),
         }
     }
 
@@ -422,9 +426,7 @@ impl Node {
                 tracing::warn!(target: "nacp::refused", %app, bytes, limit, "the declarations of an app behind a gateway exceed max_decl_bytes");
             }
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
-            if is_there {
-                link.session_mut().introduction_mut().stop();
-            } else if is_small && link.own_peer().is_none() {
+            if is_small && link.own_peer().is_none() && !is_there {
                 self.bind_by(key, gateway, info, id, &response.payload);
             }
         }
