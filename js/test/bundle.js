@@ -5,7 +5,9 @@ import { basename, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { build } from "esbuild";
-import ts from "typescript";
+import * as ts from "typescript/ast";
+
+import { parseFile } from "./typescript.js";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -21,13 +23,13 @@ function functionsOf(statement) {
  * moves a function to its use, which esbuild never does.
  */
 export function inlineFunctions(source) {
-  const file = ts.createSourceFile("module.js", source, ts.ScriptTarget.Latest);
+  const file = parseFile("module.js", source);
   const names = new Set(file.statements.flatMap(functionsOf));
   const uses = [];
   (function visit(node) {
     const values = ts.isArrayLiteralExpression(node) ? node.elements : (node.arguments ?? []);
     uses.push(...values.filter((value) => ts.isIdentifier(value) && names.has(value.text)));
-    ts.forEachChild(node, visit);
+    node.forEachChild(visit);
   })(file);
   // A local variable may have the name of such a function.
   const copy = (name) => `(typeof ${name} === "function" ? new Proxy(${name}, {}) : ${name})`;

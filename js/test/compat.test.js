@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempDisposableSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
@@ -12,11 +12,12 @@ import { fileURLToPath } from "node:url";
 
 import * as nacp from "nacp";
 import * as client from "nacp/client";
-import ts from "typescript";
+import * as ts from "typescript/ast";
 
 import { pair } from "./apps.js";
 import { cli } from "./cli.js";
 import { parse, programUsing, publicMembers } from "./declarations.js";
+import { checkTypes } from "./typescript.js";
 
 const RELEASES = ["0.2.1", "0.2.2", "0.2.4", "0.2.5", "0.2.6"];
 /** Its exports, members and typed programs include those of the others. Its signatures differ. */
@@ -25,27 +26,22 @@ const LATEST = RELEASES.at(-1);
 /** The releases that have the entries `nacp/client` and `nacp/react`, and a generated client. */
 const WEB_RELEASES = RELEASES.slice(RELEASES.indexOf("0.2.6"));
 
-/** With forward slashes, as the compiler passes them to its host. */
-const path = (relative) => fileURLToPath(new URL(relative, import.meta.url)).replaceAll("\\", "/");
+const path = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 const recorded = (release, name) => readFileSync(path(`../../tests/compat/js/${release}/${name}`), "utf8");
 
 /**
- * Compiles the files of `tsconfig.json`, and modules as if they were in this folder, where `nacp` names the current package. Returns
- * each error with its line.
+ * Compiles the files of `tsconfig.json`, and these modules in a project that has installed the current package. Throws the errors.
+ * @param {[name: string, text: string][]} modules
  */
 function compile(modules) {
-  const sources = new Map(Object.entries(modules).map(([name, text]) => [path(name), text]));
-  const { config } = ts.readConfigFile(path("../tsconfig.json"), ts.sys.readFile);
-  const { options } = ts.convertCompilerOptionsFromJson({ ...config.compilerOptions, skipDefaultLibCheck: true }, path(".."));
-  const host = ts.createCompilerHost(options);
-  host.fileExists = (file) => sources.has(file) || ts.sys.fileExists(file);
-  host.readFile = (file) => sources.get(file) ?? ts.sys.readFile(file);
-  host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors;
-  const roots = [...sources.keys(), ...config.files.map((name) => path(`../${name}`))];
-  return ts.getPreEmitDiagnostics(ts.createProgram(roots, options, host)).map(({ file, start, messageText }) => {
-    const line = file?.text.split("\n")[file.getLineAndCharacterOfPosition(start).line];
-    return `${line}\n${ts.flattenDiagnosticMessageText(messageText, "\n")}`;
-  });
+  using folder = mkdtempDisposableSync(join(tmpdir(), "nacp-types-"));
+  const own = JSON.parse(readFileSync(path("../tsconfig.json"), "utf8")).files.map((name) => path(`../${name}`));
+  const config = { extends: path("../tsconfig.json"), files: [...own, ...modules.map(([name]) => name)] };
+  const project = [["package.json", '{ "type": "module" }'], ["tsconfig.json", JSON.stringify(config)]];
+  for (const [name, text] of [...project, ...modules]) writeFileSync(join(folder.path, name), text);
+  mkdirSync(join(folder.path, "node_modules"));
+  symlinkSync(path(".."), join(folder.path, "node_modules/nacp"), "junction");
+  checkTypes(folder.path);
 }
 
 /** Returns a statement that calls a declared function with its released signature, with and without its optional arguments. */
@@ -140,7 +136,7 @@ test(`objects have the methods and required properties that ${LATEST} declares`,
   const objects = await instances();
   for (const declaration of declarations.filter((each) => ts.isClassDeclaration(each) || each.name.text in objects)) {
     const object = objects[declaration.name.text];
-    for (const member of publicMembers(declaration).filter(({ name, questionToken }) => name && !questionToken)) {
+    for (const member of publicMembers(declaration).filter(({ name, postfixToken }) => name && !postfixToken)) {
       const key = member.name.text ?? Symbol[member.name.expression.name.text];
       const isPresent = member.parameters ? typeof object[key] === "function" : object[key] !== undefined;
       assert.ok(isPresent, `${declaration.name.text}.${String(key)}`);
@@ -152,7 +148,7 @@ test("the declarations accept every released signature and typed program, the cu
   const signatures = RELEASES.map((release) => [`released-${release}.ts`, programUsingEntry(release, "nacp")]);
   const programs = ["types.ts", "typed-api.ts", "client-api.ts"].map((name) => [`released-${name}`, recorded(LATEST, name)]);
   const readme = Array.from(readFileSync(path("../README.md"), "utf8").matchAll(/```ts\n(.*?)```/gs), ([, text], n) => [`readme-${n}.ts`, text]);
-  assert.deepEqual(compile(Object.fromEntries([...signatures, ...WEB_RELEASES.flatMap(webModules), ...programs, ...readme])), []);
+  compile([...signatures, ...WEB_RELEASES.flatMap(webModules), ...programs, ...readme]);
 });
 
 for (const release of WEB_RELEASES) {

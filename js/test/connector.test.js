@@ -11,7 +11,7 @@ import { member } from "./network.js";
 import { reservedAddress } from "./port.js";
 import { range, settled, virtualTime, watch } from "./scenario.js";
 
-// Later versions of Node have a WebSocket that makes its own connections.
+// Node's own WebSocket makes its own connections.
 delete globalThis.WebSocket;
 
 const { connect } = net;

@@ -3,12 +3,14 @@
 // Each member is used with its released signature, in which the names of types mean the current ones. Comparing the two files
 // structurally would reject every addition, because callbacks receive the package's own types.
 
-import ts from "typescript";
+import * as ts from "typescript/ast";
+
+import { parseFile } from "./typescript.js";
 
 /** Interfaces that programs create instead of receiving. They may accept more, but must not require more. */
 const INPUTS = /Options$|^(Timeout|Tls|Limits|JobQuery|JobFilter|JobSelector|BatchJob)$/;
 
-const has = (node, flag) => (ts.getCombinedModifierFlags(node) & flag) !== 0;
+const has = (node, flag) => (node.modifierFlags & flag) !== 0;
 const texts = (nodes) => (nodes ?? []).map((node) => node.getText());
 const angled = (parts) => (parts.length > 0 ? `<${parts.join(", ")}>` : "");
 const typeArguments = (node) => angled((node.typeParameters ?? []).map(({ name }) => name.text));
@@ -37,7 +39,7 @@ const access = ({ name }) => (ts.isComputedPropertyName(name) ? name.getText() :
 
 function* usesProperty(owner, member) {
   const head = `${generics(owner)}(x: ${typeOf(owner)}`;
-  const type = `(${member.type.getText()})${member.questionToken ? " | undefined" : ""}`;
+  const type = `(${member.type.getText()})${member.postfixToken ? " | undefined" : ""}`;
   if (!INPUTS.test(owner.name.text)) yield `${head}): ${type} { return x${access(member)}; }`;
   if (!has(member, ts.ModifierFlags.Readonly)) yield `${head}, value: ${type}) { x${access(member)} = value; }`;
 }
@@ -59,7 +61,7 @@ function* uses(declaration) {
 
 export const publicMembers = (declaration) => declaration.members.filter((member) => !has(member, ts.ModifierFlags.Private));
 
-export const parse = (text) => ts.createSourceFile("nacp.d.ts", text, ts.ScriptTarget.Latest, true).statements;
+export const parse = (text) => parseFile("nacp.d.ts", text).statements;
 
 /** Returns the source of a module that uses everything which these declarations export. */
 export function programUsing(declarations) {

@@ -51,7 +51,7 @@ test("a detached join is named, ends its loop and rejects its response", async (
   await assert.rejects(job.response(), { reason: "detached" });
 });
 
-test("disposing of a job detaches it", { skip: !Symbol.dispose }, async (t) => {
+test("disposing of a job detaches it", async (t) => {
   const { link, named } = await calling(t);
   const job = link.join("film", "k");
   job[Symbol.dispose]();

@@ -18,7 +18,7 @@ import { dial } from "../src/transport/sockets.js";
 import { run, tempFolder } from "./network.js";
 import { settled } from "./scenario.js";
 
-// Later versions of Node have a WebSocket that shows only whole messages.
+// Node's own WebSocket shows only whole messages.
 delete globalThis.WebSocket;
 
 async function keys(t) {

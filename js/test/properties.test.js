@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { parse, print } from "../../nacp-cli/console/json.mjs";
 import { isLocal, parseTarget } from "../src/transport/address.js";
@@ -132,7 +132,7 @@ test("arbitrary messages neither break a link nor leak memory", async () => {
     }),
     payload: fc.oneof(value, mostly("echo", { targetSubName: "*", name: "echo", key: "k" }, [{ name: "echo", mode: "abort", id: "1" }, 1])),
   });
-  await fc.assert(fc.asyncProperty(fc.array(message), async (messages) => {
+  await fc.assert(fc.property(fc.array(message), async (messages) => {
     const handlers = { echo: (given) => given, wait: () => settled() };
     const app = new NApp("app", { abilities: handlers, jobs: handlers });
     const wire = new Wire("peer", "app");
@@ -170,8 +170,8 @@ for (const [shape, run] of Object.entries({
     for (const n of range(SIZE / 4)) stream.take(n, n);
   },
 })) {
-  test(`time is not quadratic for ${shape}`, () => {
-    for (const unit of fc.sample(fc.string({ minLength: 1 }), 1)) {
+  test(`time is not quadratic for ${shape}`, async () => {
+    for (const unit of await fc.sample(fc.string({ minLength: 1 }), { numRuns: 1 })) {
       const before = process.cpuUsage();
       run(unit);
       const seconds = process.cpuUsage(before).user / 1e6;

@@ -39,7 +39,7 @@ export function scenario(t, options) {
 /** Replaces timers and the monotonic clock. Returns a function that advances both by some milliseconds. */
 export function virtualTime(t) {
   let now = 0;
-  // With the mock timers of Node 20, clearing a timer of an earlier test cancels one of this test.
+  // With Node's mock timers, clearing a timer of an earlier test cancels one of this test.
   const clock = install({ toFake: ["setTimeout", "clearTimeout"], shouldClearNativeTimers: true });
   t.after(() => {
     // A spy on `setTimeout` would otherwise restore the fake one afterwards.

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { balancerPlans } from "./simulation/balancer-plan.js";
 import { BalancerWorld } from "./simulation/balancer-world.js";
@@ -35,12 +35,13 @@ for (const [subject, arbitrary, Simulation] of [
   ["balancer", balancerPlans, BalancerWorld],
 ]) {
   test(`the ${subject} invariants hold for every seed`, async () => {
-    const property = fc.asyncProperty(arbitrary, (plan) => new Simulation(plan).run());
-    for (const seed of seeds) await fc.assert(property, { seed, numRuns: 1, unbiased: true, includeErrorInReport: true });
+    const property = fc.property(arbitrary, (plan) => new Simulation(plan).run());
+    const plugins = [fc.unbiased(), fc.defaultReporter({ includeErrorInReport: true })];
+    for (const seed of seeds) await fc.assert(property, { seed, numRuns: 1, plugins });
   });
 
   test(`a ${subject} seed gives the same trace each time`, async () => {
-    for (const plan of fc.sample(arbitrary, { seed: 0, numRuns: 5, unbiased: true })) {
+    for (const plan of await fc.sample(arbitrary, { seed: 0, numRuns: 5, plugins: [fc.unbiased()] })) {
       const [first, second] = [new Simulation(plan), new Simulation(plan)];
       await first.run();
       await second.run();

@@ -9,10 +9,10 @@ import { dial } from "../src/transport/sockets.js";
 import { member } from "./network.js";
 import { reservedAddress } from "./port.js";
 
-const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
+const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
 // Loads Node's HTTP client, which installs its dispatcher.
 new Headers();
-const Agent = globalThis[DISPATCHERS[0]].constructor;
+const Agent = globalThis[DISPATCHER].constructor;
 
 class Failing {
   constructor() {
@@ -74,15 +74,12 @@ for (const [what, create] of [
 ]) {
   test(`a dispatcher with ${what} is never bypassed`, async (t) => {
     breakStandard(t);
-    for (const name of DISPATCHERS) replace(t, globalThis, name, create());
+    replace(t, globalThis, DISPATCHER, create());
     assert.deepEqual(await failures(`ws://${await reservedAddress()}`, 2), ["standard", "standard"]);
   });
 }
 
-// `.ci/release new_node` runs this on a version that has one.
-const lacksWebSocket = Number.parseInt(process.versions.node) < 22;
-
-test("Node's own WebSocket is used first, and ws after a connection has gone silent", { skip: lacksWebSocket }, async (t) => {
+test("Node's own WebSocket is used first, and ws after a connection has gone silent", async (t) => {
   const address = await (await member(t, undefined, "svc")).listen("ws://127.0.0.1:0");
   const request = t.mock.method(http, "request");
   const link = await (await member(t)).connect(`svc@${address}`);

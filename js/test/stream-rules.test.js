@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { encode } from "../src/wire/cbor.js";
 import { Credit } from "../src/streams/credit.js";
@@ -41,9 +41,9 @@ test("17.2.4: a short payload, another type or a number from 2^53 is no segment"
   for (const payload of [withId(2 ** 53), new Uint8Array(24), "x".repeat(25), null]) assert.equal(parseSegment(payload), undefined);
 });
 
-test("17.2.3: segments that repeat, overlap and arrive out of order give each item once and in order", () => {
+test("17.2.3: segments that repeat, overlap and arrive out of order give each item once and in order", async () => {
   const step = fc.record({ size: fc.integer({ min: 1, max: 5000 }), isRepeated: fc.boolean(), rank: fc.nat() });
-  fc.assert(fc.property(fc.array(fc.nat(9000)), fc.array(step, { maxLength: 40, size: "max" }), (sizes, steps) => {
+  await fc.assert(fc.property(fc.array(fc.nat(9000)), fc.array(step, { maxLength: 40, size: "max" }), (sizes, steps) => {
     const items = sizes.map((length, n) => new Uint8Array(length).map((_, at) => (at + n) % 251));
     const [outflow, inflow, sent, read] = [outflowOf(items, MIB), new Inflow(MIB), [], []];
     while (outflow.isDue) {

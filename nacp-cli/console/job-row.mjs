@@ -47,7 +47,7 @@ export class JobRow {
   #resume = this.#button("Resume", (job) => control(job, "resume"));
   #abort = this.#button("Abort", (job) => control(job, "abort"), "Confirm abort");
   #retry = this.#button("Retry", (job) => job.link.retry(job));
-  #prioritize = h("button", { type: "button", onclick: () => this.#editPriority(this.#priorityForm.hidden) }, "Priority");
+  #prioritize = h("button", { type: "button", onclick: () => this.#editPriority(Boolean(this.#priorityForm.hidden)) }, "Priority");
   #priority = h("input", { type: "number", required: true, min: -(2 ** 31), max: 2 ** 31 - 1 });
   #priorityForm = h("form", { className: "priority", hidden: true, onsubmit: (/** @type {Event} */ event) => this.#savePriority(event) },
     h("label", {}, "New priority ", this.#priority), h("button", {}, "Set"), h("span", { className: "soft" }, "Higher starts first."));

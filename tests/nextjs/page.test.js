@@ -13,6 +13,7 @@ import { reservedAddress } from "../../js/test/port.js";
 
 const PROGRAM = process.env.NOTES_PROGRAM ?? "../../target/debug/examples/next_server";
 const NEXT = "node_modules/next/dist/bin/next";
+const TSC = "node_modules/@typescript/native/bin/tsc";
 
 const site = new URL(`http://${await reservedAddress()}`);
 /** @type {import("node:child_process").ChildProcess[]} */
@@ -38,8 +39,9 @@ before(async () => {
   writeFileSync("app/notes.ts", execFileSync(PROGRAM, ["typescript"]));
   service = await start(PROGRAM, [site.origin], /^http:/);
   Object.assign(process.env, { NOTES_URL: service, NEXT_TELEMETRY_DISABLED: "1" });
-  // The build also checks the types.
   execFileSync(process.execPath, [NEXT, "build"], { stdio: "inherit" });
+  // The build generates types, but checks them with the package `typescript`, which is the linter's version 6.
+  execFileSync(process.execPath, [TSC], { stdio: "inherit" });
   await start(process.execPath, [NEXT, "start", "--hostname", site.hostname, "--port", site.port], /Ready/);
   browser = await launch();
 });

@@ -147,7 +147,7 @@ export class Core {
     const links = [...this.#links.values()];
     const leave = (/** @type {Link} */ link) => link.disconnect("terminated");
     // A gateway must first carry the last messages to the apps behind it.
-    const inUse = new Set(links.map((link) => (link.channel ?? this.router.halfOpenBy(link))?.gateway).filter(Boolean));
+    const inUse = new Set(links.map((link) => (link.channel ?? this.router.halfOpenBy(link))?.gateway).filter((each) => each !== undefined));
     await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
     await Promise.all([...inUse].map(leave));
     this.sleeper.close();

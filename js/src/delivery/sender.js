@@ -20,6 +20,8 @@ export const CHUNK = 256 << 10;
  * @typedef {object} Channel
  * @property {number} unsent
  * @property {(frame: Uint8Array) => void} send
+ * @property {(callback: () => void) => void} drained
+ * @property {boolean} [isOpen] Only a WebSocket has it.
  * @property {{ isNative: boolean, relayWindow: number, writeControl(bytes: Uint8Array): void }} [gateway]
  */
 

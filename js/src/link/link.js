@@ -414,7 +414,10 @@ export class Link {
     return this.#napp.decode(bytes, new DecodeBudget(this.#napp.limits.memoryMax));
   }
 
-  /** The connection, or the `Relay` through a gateway, while the link is online. */
+  /**
+   * The connection, or the `Relay` through a gateway, while the link is online.
+   * @returns {Omit<import("../delivery/sender.js").Channel, "gateway"> & { gateway?: Link } | undefined}
+   */
   get channel() {
     return this.#sender.channel;
   }
@@ -949,7 +952,7 @@ export class Link {
 
   /** The largest message that the other side takes. */
   get #largest() {
-    const gateway = this.#sender.channel?.gateway;
+    const gateway = this.channel?.gateway;
     return Math.min(this.#theirs.maxMessageBytes ?? Infinity, gateway ? gateway.#largest : Infinity);
   }
 

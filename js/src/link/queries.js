@@ -148,8 +148,8 @@ export class QueryLink extends Link {
    * @param {string} kind
    * @param {Options} [options]
    */
-  async steer({ id, key }, kind, options) {
-    await this.request("NApp.steer", { job: id, kind, key }, options);
+  async steer(job, kind, options) {
+    await this.request("NApp.steer", { job: job.id, kind, key: job.key }, options);
   }
 
   /**
@@ -224,18 +224,20 @@ export class QueryLink extends Link {
   /**
    * @this {Self}
    * @param {JobSelector} job
-   * @param {Options & { offset?: number }} options
+   * @param {Options & { offset?: number }} [given]
    */
-  async log(job, { offset, ...options } = {}) {
+  async log(job, given = {}) {
+    const { offset, ...options } = given;
     return this.request("NApp.log", { job: await idOf(this, job, options), key: job.key, offset }, options);
   }
 
   /**
    * @this {Self}
    * @param {JobSelector} job
-   * @param {Options & { fromStart?: boolean }} options
+   * @param {Options & { fromStart?: boolean }} [given]
    */
-  async retry(job, { fromStart, ...options } = {}) {
+  async retry(job, given = {}) {
+    const { fromStart, ...options } = given;
     return this.request("NApp.retry", { job: await idOf(this, job, options), key: job.key, fromStart }, options);
   }
 

@@ -229,7 +229,8 @@ export class Router {
 
   /** @param {Link} gateway */
   #addGateway(gateway) {
-    const [uplink, paused] = [new Uplink(gateway, gateway.channel), new Set(this.#paused)];
+    const channel = /** @type {import("./relay.js").Channel} */ (gateway.channel);
+    const [uplink, paused] = [new Uplink(gateway, channel), new Set(this.#paused)];
     this.#uplinks.set(gateway, uplink);
     this.#gateways.add(gateway);
     this.#hasGateway = true;
@@ -270,7 +271,7 @@ export class Router {
     }
     if (type === "ack") return link?.receive(message, link.channel?.gateway === gateway);
     if (link?.state !== "online") return this.#handleEarly(uplink, message);
-    if (link.channel.gateway === gateway || !(link.isNative || this.#needsAdmission(link))) return link.receive(message);
+    if (link.channel?.gateway === gateway || !(link.isNative || this.#needsAdmission(link))) return link.receive(message);
     // A foreign app has replaced the native one. Anything else off the route is stale, and will be replayed on it.
     if (isNativeId(message.id)) this.#recordGap(uplink, link);
     else link.lose("reintroduced");
@@ -313,7 +314,7 @@ export class Router {
     const link = this.#napp.links.get(app);
     if (!link) return;
     if (link.state === "online") {
-      if (link.channel.gateway !== uplink.gateway || (link.isNative && instance === link.peer.instance)) return;
+      if (link.channel?.gateway !== uplink.gateway || (link.isNative && instance === link.peer.instance)) return;
       link.lose("disconnected");
     }
     if (isOnline && this.#introductions.has(link)) this.#search(link, uplink);
@@ -429,7 +430,7 @@ export class Router {
       if (refusal || !isCurrent) return;
       // If the app's own introduction has brought the link online meanwhile, it was online first, and has replayed nothing since.
       if (link.state !== "online") introduction.admittedBy.add(uplink);
-      else if (link.channel.gateway !== uplink.gateway) return;
+      else if (link.channel?.gateway !== uplink.gateway) return;
       this.#introduce(link, uplink);
     });
   }

@@ -65,7 +65,7 @@ export class WebChannel {
     return this.#socket.readyState <= 1;
   }
 
-  /** @param {Uint8Array} frame */
+  /** @param {Uint8Array<ArrayBuffer>} frame */
   send(frame) {
     this.written += frame.length;
     if (this.#discarded > 0) return void (this.#discarded += frame.length);

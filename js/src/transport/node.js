@@ -39,7 +39,7 @@ async function loadWs() {
   }
 }
 
-/** What the package `ws` has, which Node 20 needs to dial, and every version to listen. */
+/** What the package `ws` has, for listening and for the dials that Node's own WebSocket cannot make. */
 function fromWs(name) {
   if (hasWs) return ws[name];
   // esbuild's ES module bundles cannot run a CommonJS package that requires Node's modules.

@@ -41,7 +41,7 @@ export function watchRecords(socket, secure, reader) {
  */
 export function watchFrames(stream, reader) {
   const scanner = new FrameScanner();
-  stream.prependListener("data", (bytes) => {
+  stream.prependListener("data", (/** @type {Uint8Array} */ bytes) => {
     const length = scanner.countData(bytes);
     if (length > 0) reader.onbytes?.(length);
   });

@@ -6,12 +6,14 @@ import fs from "node:fs";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
-import ts from "typescript";
+import { transformSync } from "esbuild";
+
+import { checkTypes } from "../typescript.js";
 
 const [folder, url] = process.argv.slice(2);
 const here = (name) => fileURLToPath(new URL(name, import.meta.url));
 const there = (name) => path.join(folder, name);
-const options = {
+const compilerOptions = {
   strict: true,
   exactOptionalPropertyTypes: true,
   noUncheckedIndexedAccess: true,
@@ -19,9 +21,9 @@ const options = {
   noUnusedParameters: true,
   verbatimModuleSyntax: true,
   erasableSyntaxOnly: true,
-  target: ts.ScriptTarget.ES2022,
-  module: ts.ModuleKind.NodeNext,
-  lib: ["lib.es2022.d.ts", "lib.dom.d.ts"],
+  target: "es2022",
+  module: "nodenext",
+  lib: ["es2022", "dom"],
   types: [],
   skipDefaultLibCheck: true,
   noEmit: true,
@@ -43,7 +45,7 @@ fs.writeFileSync(there("package.json"), '{ "type": "module" }');
 fs.copyFileSync(here("usage.ts"), there("usage.ts"));
 for (const name of ["client", "usage"]) {
   const source = fs.readFileSync(there(`${name}.ts`), "utf8");
-  fs.writeFileSync(there(`${name}.js`), ts.transpile(source, { target: options.target, module: ts.ModuleKind.ES2022 }));
+  fs.writeFileSync(there(`${name}.js`), transformSync(source, { loader: "ts" }).code);
 }
 
 const { run } = await import(pathToFileURL(there("usage.js")));
@@ -54,7 +56,6 @@ await run(url, (type, value, expected) => {
 });
 fs.writeFileSync(there("received.ts"), ['import type { Echoed, Item, Result, Failure } from "./usage.js";', ...received].join("\n"));
 
-const diagnostics = ts.getPreEmitDiagnostics(ts.createProgram([there("received.ts")], options));
-const host = { getCanonicalFileName: (name) => name, getCurrentDirectory: () => folder, getNewLine: () => "\n" };
-if (diagnostics.length > 0) throw new Error(ts.formatDiagnosticsWithColorAndContext(diagnostics, host));
+fs.writeFileSync(there("tsconfig.json"), JSON.stringify({ compilerOptions, files: ["received.ts"] }));
+checkTypes(folder);
 console.log(`${received.length} values have their types`);

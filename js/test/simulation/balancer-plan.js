@@ -1,6 +1,6 @@
 // What a seed chooses for a page behind a load balancer: its requests, when it aborts them, and the faults of two servers.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 

@@ -1,6 +1,6 @@
 // What a seed chooses for a crowd: a server's memory, and what each honest and hostile peer sends. Times are in rounds.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 const [KIB, MIB] = [1 << 10, 1 << 20];

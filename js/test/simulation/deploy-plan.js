@@ -1,6 +1,6 @@
 // What a seed chooses for graceful restarts: the route, the requests of a `forever` client, and the deploys of its server.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 

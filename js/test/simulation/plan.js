@@ -1,6 +1,6 @@
 // What a seed chooses: the settings of two apps, and the steps that happen to them.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 

@@ -1,6 +1,6 @@
 // What a seed chooses for a page across deploys: its resumed downloads, watches and calls, and the faults.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 

@@ -1,6 +1,6 @@
 // What a seed chooses for streams: the route, the limits of two apps, their jobs, and the faults that strike meanwhile.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 

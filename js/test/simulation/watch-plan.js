@@ -1,6 +1,6 @@
 // What a seed chooses for watches: the route, when they open and close, the changes of the value, and the faults.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { constantFrom: oneOf, record } = fc;
 

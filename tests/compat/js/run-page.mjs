@@ -9,9 +9,9 @@ import { createInterface } from "node:readline";
 import { pathToFileURL } from "node:url";
 
 const [release, source, folder, url, user] = process.argv.slice(2);
-// A release's tree has no `node_modules`, so TypeScript and `ws` are those of the checkout.
+// A release's tree has no `node_modules`, so esbuild and `ws` are those of the checkout.
 const require = createRequire(new URL("../../../js/", import.meta.url));
-const ts = require("typescript");
+const { transformSync } = require("esbuild");
 
 /** Copies what npm would publish. Through a link, the package would look for `ws` beside its source. */
 function install() {
@@ -24,9 +24,8 @@ function install() {
 }
 
 function transpile(file) {
-  const options = { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 };
   const output = path.join(folder, `${path.basename(file, ".ts")}.js`);
-  fs.writeFileSync(output, ts.transpile(fs.readFileSync(new URL(file, import.meta.url), "utf8"), options));
+  fs.writeFileSync(output, transformSync(fs.readFileSync(new URL(file, import.meta.url), "utf8"), { loader: "ts" }).code);
   return pathToFileURL(output);
 }
 
