@@ -86,8 +86,12 @@ need_debian() {
     run "${apt[@]}" install -y --no-install-recommends "${missing[@]}"
 }
 
+# Debian's Node.js is too old, so this installs only the packages.
 need_node() {
-    need_debian node=nodejs npm
+    if ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; then
+        echo "install Node.js 26 or later, and try again" >&2
+        return 1
+    fi
     [[ js/node_modules/.package-lock.json -nt js/package-lock.json ]] || run npm ci --prefix js --no-audit --no-fund
 }
 

@@ -1,5 +1,4 @@
 //! The session of `examples/web.rs`, and what is logged of credentials. The log is process-wide, so this has its own binary.
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 #[path = "../examples/web.rs"]
 #[expect(dead_code, reason = "the example's `main`")]

@@ -10,7 +10,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
@@ -18,20 +18,23 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - uses: Swatinem/rust-cache@v2
       - run: rustup component add clippy rustfmt
       - run: .ci/run
 
   compatibility:
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - uses: Swatinem/rust-cache@v2
       - run: .ci/release semver
       - run: .ci/release programs
@@ -49,8 +52,8 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: cargo run -p nacp-cli -- demo
       - run: cargo test --workspace

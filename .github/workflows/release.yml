@@ -31,7 +31,7 @@ jobs:
       matrix:
         command: ${{ fromJSON(needs.list.outputs.commands) }}
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 300
     env:
       LONG_MINUTES: 240
@@ -44,9 +44,9 @@ jobs:
       # Debian's Node is older than the JavaScript package allows.
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - run: rustup component add clippy rustfmt
-      # Several steps take Python, Node or Rust from conda-forge.
+      # Several steps take Python or a tool from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -58,6 +58,6 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: rustup default 1.100
       - run: .ci/release systemd

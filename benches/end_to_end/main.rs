@@ -131,7 +131,7 @@ where
             tokio::spawn(async move {
                 let take = |left: u64| left.checked_sub(1);
                 while left
-                    .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+                    .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
                     .is_ok()
                 {
                     call().await;

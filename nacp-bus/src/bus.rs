@@ -83,7 +83,7 @@ struct Shared<P> {
 }
 
 type Listeners<P> = Matcher<Arc<Listener<Callback<P>>>>;
-type Hits<P> = SmallVec<[(ListenerId, Arc<Listener<Callback<P>>>); 8]>;
+type Hits<P> = SmallVec<(ListenerId, Arc<Listener<Callback<P>>>), 8>;
 type PanicHook = dyn Fn(&ListenerPanic<'_>) + Send + Sync;
 
 impl<P> EventBus<P> {

@@ -189,7 +189,7 @@ impl<T> Matcher<T> {
 
     fn in_order(&self, leaves: &[NodeId]) -> impl Iterator<Item = Hit<'_, T>> {
         let hits = leaves.iter().flat_map(|&leaf| self.under(leaf));
-        let mut keys: SmallVec<[Key; 16]> = hits.map(|(key, _)| key).collect();
+        let mut keys: SmallVec<Key, 16> = hits.map(|(key, _)| key).collect();
         keys.sort_unstable();
         keys.into_iter().map(|key| (key, &self.entries[key.slot]))
     }

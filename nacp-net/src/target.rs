@@ -100,11 +100,10 @@ impl Target {
 
     /// Returns whether any HTTP header is set, which needs the feature `ws`.
     pub const fn has_http_headers(&self) -> bool {
-        #[cfg(feature = "ws")]
-        if !self.http_headers.is_empty() {
-            return true;
+        cfg_select! {
+            feature = "ws" => !self.http_headers.is_empty(),
+            _ => false,
         }
-        false
     }
 
     /// Allows sending the HTTP headers unencrypted to another machine. `nacp::Builder::expose_auth` does this for every target.

@@ -46,7 +46,7 @@ impl Budget {
         let grown = |used: u64| used.checked_add(by).filter(|&sum| sum <= self.shared.limit);
         self.shared
             .used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, grown)
             .is_ok()
     }
 }

@@ -1,5 +1,4 @@
 //! The promises of the guide and of `SECURITY.md`, with a typed service, TLS, several users, bystanders and a gateway.
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod capacity;
 mod compression;

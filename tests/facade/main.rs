@@ -1,8 +1,4 @@
 //! The facade over both transports, and over a network that breaks.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test that fails in its set-up has failed"
-)]
 
 #[macro_use]
 mod support;

@@ -1,5 +1,4 @@
 //! The hub (`docs/protocol-jobs.md`, section 16), checked through the public API.
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 #[macro_use]
 mod cluster;

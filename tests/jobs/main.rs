@@ -2,10 +2,6 @@
 //!
 //! Damage to the store's file, its permissions and its upgrade are tested in `nacp-store`. The cost of queueing is measured
 //! in `nacp-jobs`.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test that fails in its set-up has failed"
-)]
 
 #[macro_use]
 mod cluster;

@@ -1,5 +1,4 @@
 //! The structure of the workspace: dependencies, import cycles and scheduling.
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod checkout;
 mod commands;

@@ -120,8 +120,9 @@ impl Crate {
                 2
             }
             (_, [TokenTree::Ident(_), ..]) => {
-                let is_segment = |next: &&[&str]| next[..2] == [":", ":"] && next[2] != "<";
-                let len = 1 + 3 * words[1..].chunks_exact(3).take_while(is_segment).count();
+                let is_segment = |next: &&[&str; 3]| next[..2] == [":", ":"] && next[2] != "<";
+                let (triples, _) = words[1..].as_chunks();
+                let len = 1 + 3 * triples.iter().take_while(is_segment).count();
                 module
                     .paths
                     .insert(tokens[..len].iter().step_by(3).map(text).collect());

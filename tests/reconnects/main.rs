@@ -1,5 +1,4 @@
 //! Late starts, deploys, changing credentials and dead connections, mostly in virtual time.
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod admissions;
 mod balancing;

@@ -1,5 +1,4 @@
 //! Services, their clients and middleware, in virtual time.
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod calls;
 mod cancelling;

@@ -1,5 +1,4 @@
 //! Streams through the public API (specification, section 17). All but [`computing`] run in virtual time.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod computing;
 mod control;

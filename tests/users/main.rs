@@ -1,5 +1,4 @@
 //! Several users at one server (specification, section 20).
-#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod logins;
 mod matrix;

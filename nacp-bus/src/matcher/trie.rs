@@ -15,7 +15,7 @@ pub(super) const NONE: usize = usize::MAX;
 pub(super) type NodeId = usize;
 
 /// Nodes of one depth. Eight hold every combination of literal and star over three segments.
-pub(super) type Level = SmallVec<[NodeId; 8]>;
+pub(super) type Level = SmallVec<NodeId, 8>;
 
 /// The segments of all patterns as a tree, with one hash table for the edges of all nodes.
 ///

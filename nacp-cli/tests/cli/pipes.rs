@@ -335,7 +335,7 @@ fn busy_peer() -> NativePeer {
     let node = peer.node.clone();
     peer.runtime.spawn(async move {
         let mut pace = tokio::time::interval(Duration::from_millis(10));
-        for number in 0_u64.. {
+        for number in 0..=u64::MAX {
             pace.tick().await;
             node.emit("x:y", &number).unwrap();
         }

@@ -29,11 +29,11 @@ pub(super) fn read(text: &[u8]) -> Option<[u8; 16]> {
     let (a, d) = (text.first_chunk()?, text.last_chunk()?);
     let mut is_canonical = [text[8], text[13], text[18], text[23]] == *b"----";
     let mut bytes = [0; 16];
-    for (word, text) in bytes.chunks_exact_mut(4).zip([a, &b, &c, d]) {
+    for (word, text) in bytes.as_chunks_mut().0.iter_mut().zip([a, &b, &c, d]) {
         let value = value(*text);
         // What is no digit, or a capital, does not come out again.
         is_canonical &= digits(value) == *text;
-        word.copy_from_slice(&value);
+        *word = value;
     }
     is_canonical.then_some(bytes)
 }

@@ -79,7 +79,7 @@ impl Polls {
             // This fails at zero, which is the usual case.
             let _ = self
                 .heavy_requests
-                .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+                .try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         }
     }
 }

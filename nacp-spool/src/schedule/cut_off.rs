@@ -130,7 +130,7 @@ impl CutOff {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        Some(self.next? + self.patience).filter(|_| !self.waiting.is_empty())
+        (!self.waiting.is_empty()).then_some(self.next? + self.patience)
     }
 
     pub(super) fn count(&self, queue: &Queue) -> u64 {

@@ -164,7 +164,7 @@ impl Pacer {
     }
 
     pub(super) fn next_inquiry(&self) -> Option<Instant> {
-        Some(self.changed? + INQUIRY_DELAY).filter(|_| self.room() == 0)
+        (self.room() == 0).then_some(self.changed? + INQUIRY_DELAY)
     }
 
     /// Returns whether to ask the link what it still holds. Only that tells a slow transfer from a handler that hangs.

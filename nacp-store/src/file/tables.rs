@@ -69,7 +69,7 @@ impl Page {
 
     /// Returns a table's definition, if the catalog is a single leaf.
     fn get(&self, name: &[u8]) -> Option<&[u8]> {
-        let count = Some(self.len()).filter(|_| self.0[0] == LEAF)?;
+        let count = (self.0[0] == LEAF).then_some(self.len())?;
         let end = |index: usize| {
             let bytes = self.0.get(4 + 4 * index..)?.first_chunk()?;
             Some(u32::from_le_bytes(*bytes) as usize)

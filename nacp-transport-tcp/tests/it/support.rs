@@ -98,7 +98,7 @@ pub(crate) async fn recv(receiver: &mut Receiver) -> Result<Option<Vec<Inbound>>
     loop {
         match receiver.recv().await? {
             Some(batch) if batch.messages.is_empty() => {}
-            Some(batch) => return Ok(Some(batch.messages.drain(..).collect())),
+            Some(batch) => return Ok(Some(std::mem::take(&mut batch.messages))),
             None => return Ok(None),
         }
     }

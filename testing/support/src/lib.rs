@@ -11,6 +11,12 @@
     reason = "this is not a published API, and which lints apply depends on the features"
 )]
 
+// This crate only enables their features for the tests.
+#[cfg(feature = "axum")]
+use axum as _;
+#[cfg(feature = "schemas")]
+use schemars as _;
+
 pub mod alarm;
 #[cfg(all(feature = "apps", target_os = "linux"))]
 pub mod chaos;

@@ -23,7 +23,8 @@ pub fn this_program() -> Command {
 /// Returns where Cargo has built an example for this test.
 pub fn example(name: &str) -> PathBuf {
     let test = env::current_exe().unwrap();
-    let built = test.ancestors().nth(2).unwrap();
+    // A test is `build/PACKAGE/HASH/out/NAME` in the profile's folder.
+    let built = test.ancestors().nth(5).unwrap();
     let mut example = built.join("examples").join(name);
     example.set_extension(env::consts::EXE_EXTENSION);
     // `cargo test` builds the examples, unless `--test` selects a single target.

@@ -6,7 +6,7 @@ use super::rows::Rows;
 use super::scanner::Scanner;
 use super::{BadItem, Place, bad};
 
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 
 /// Enough for a wrong separator to give rows of different widths.
 const SAMPLE_ROWS: usize = 100;

@@ -24,7 +24,7 @@ const STYLE: &str = "
 
 /// What a terminal of that size shows after these bytes, without the empty rows at its end.
 pub(crate) fn draw((rows, cols): (u16, u16), bytes: &[u8]) -> String {
-    let mut parser = Parser::new(rows, cols, 0);
+    let mut parser = Parser::new(rows.try_into().unwrap(), cols.try_into().unwrap(), 0);
     parser.process(bytes);
     let screen = parser.screen();
     let used = screen.contents().trim_end().lines().count();
@@ -46,7 +46,7 @@ pub(crate) fn draw((rows, cols): (u16, u16), bytes: &[u8]) -> String {
 fn draw_row(screen: &Screen, row: u16, picture: &mut String) {
     let (_, cols) = screen.size();
     let mut runs: Vec<(u16, String, String)> = Vec::new();
-    for (col, cell) in (0..cols).filter_map(|col| Some((col, screen.cell(row, col)?))) {
+    for (col, cell) in (0..cols.get()).filter_map(|col| Some((col, screen.cell(row, col)?))) {
         let text = if cell.has_contents() {
             cell.contents()
         } else {

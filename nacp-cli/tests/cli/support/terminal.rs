@@ -68,7 +68,7 @@ impl Terminal {
             child,
             keys: pair.master.take_writer().unwrap(),
             output,
-            screen: Parser::new(rows, cols, 1000),
+            screen: Parser::new(rows.try_into().unwrap(), cols.try_into().unwrap(), 1000),
             all: Vec::new(),
             _master: pair.master,
         }
