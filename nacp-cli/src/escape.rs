@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Write};
 
+use unicode_ident::{is_xid_continue, is_xid_start};
+
 /// Text from elsewhere, shown on one line: control characters, and others that would move a
 /// terminal's cursor or turn its text around, come out escaped.
 pub(crate) struct Escaped<T>(pub(crate) T);
@@ -30,8 +32,9 @@ fn attaches_to(base: char, character: char) -> bool {
     match character {
         '\0'..='\x7f' => false,
         '\u{200c}' | '\u{200d}' => !base.is_ascii(),
-        // Unlike the method of `char`, that of `str` keeps combining marks after the first character.
-        _ => String::from_iter(['a', character]).escape_debug().nth(1) == Some(character),
+        // The keycap of emoji is a mark that no identifier has.
+        '\u{20e3}' => true,
+        _ => is_xid_continue(character) && !is_xid_start(character),
     }
 }
 
@@ -89,8 +92,13 @@ mod tests {
 
     #[test]
     fn combining_marks_are_shown_as_written() {
-        for word in ["नमस्ते", "สวัสดี", "cafe\u{301}", "क्\u{200d}ष"]
-        {
+        for word in [
+            "नमस्ते",
+            "สวัสดี",
+            "cafe\u{301}",
+            "1\u{fe0f}\u{20e3}",
+            "क्\u{200d}ष",
+        ] {
             assert_eq!(escaped(word), word);
         }
         assert_eq!(nacp::AppId::new("नमस्ते'\n").unwrap().to_string(), r"नमस्ते'\n");

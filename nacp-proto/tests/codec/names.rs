@@ -115,6 +115,23 @@ fn t_05_names_are_shown_with_control_characters_escaped() {
 }
 
 #[test]
+fn t_05_combining_marks_are_shown_as_written_except_at_the_start() {
+    for name in ["नमस्ते", "สวัสดี", "cafe\u{301}", "1\u{fe0f}\u{20e3}"] {
+        assert_eq!(app(name).to_string(), name);
+    }
+    assert_eq!(app("\u{301}a").to_string(), r"\u{301}a");
+}
+
+#[test]
+fn t_05_joiners_and_fillers_are_escaped() {
+    let name = app("a\u{200b}\u{200c}\u{200d}\u{3164}\u{feff}");
+    assert_eq!(
+        name.to_string(),
+        r"a\u{200b}\u{200c}\u{200d}\u{3164}\u{feff}"
+    );
+}
+
+#[test]
 fn the_wildcard_is_no_app_and_goes_over_the_wire() {
     assert_eq!(AppId::new("*"), Err(AppIdError::Wildcard));
     assert_eq!("*".parse::<AppId>(), Err(AppIdError::Wildcard));
