@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { ClientRequest } from "node:http";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "node:tls";
@@ -36,6 +37,21 @@ for (const scheme of ["tls://", "wss://"]) {
     assert.match((await warned).error.message, /alert (unknown ca|decrypt error)/);
   });
 }
+
+test("a wss:// dial succeeds if the server's hello arrives before the HTTP request has its socket", { timeout: 20_000 }, async (t) => {
+  const { folder, tls } = await authority(t);
+  const { target } = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], "wss://");
+  const { onSocket } = ClientRequest.prototype;
+  const late = t.mock.method(ClientRequest.prototype, "onSocket", function (socket) {
+    // The event loop would read the hello, so this must not yield.
+    const deadline = performance.now() + 10_000;
+    while (!socket._handle._parent.hasPendingRead()) assert.ok(performance.now() < deadline, "the server has sent no hello");
+    onSocket.call(this, socket);
+  });
+  const alice = await member(t, target, "alice", { tls: tls("alice") });
+  assert.equal(await alice.links.get("vault").request("add", { a: 1, b: 2 }), 3);
+  assert.equal(late.mock.callCount(), 1);
+});
 
 test("a tls:// listener admits only apps that its CA has certified", async (t) => {
   const [{ folder, tls }, other] = await Promise.all([authority(t), authority(t)]);

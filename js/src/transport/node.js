@@ -63,6 +63,9 @@ export function dialWeb(address, signal, security, { proxy, onrejected }) {
       if (!tls) return socket;
       const secure = startTls(socket, host, tls);
       watchRecords(socket, secure, reader);
+      // Node fails a request whose socket has unread bytes, as if they were a stale response. Here they are a fast server's TLS hello.
+      // Waiting for the handshake would not help, since session tickets follow it.
+      if (secure._handle) secure._handle.hasPendingRead = () => false;
       return secure.once("secureConnect", () => secure.setMaxSendFragment(MAX_WEB_RECORD));
     }).then((socket) => done(null, socket), done);
   };
