@@ -29,7 +29,7 @@ export function iterate(source) {
     if (source.pipe && source.destroy) return fromNodeStream(source);
     if (source.getPrompt && source.input) return fromReadline(source);
     const iterator = source[Symbol.asyncIterator]();
-    return isBuiltIn(iterator) && iterator.stream?.pipe ? fromNodeIterator(iterator) : fromIterator(iterator);
+    return isNodeIterator(iterator) ? fromNodeIterator(iterator) : fromIterator(iterator);
   }
   if (!source?.[Symbol.iterator] || typeof source === "string" || ArrayBuffer.isView(source)) {
     throw new TypeError("a stream's items must be an iterable or a ReadableStream: put a single string or byte array into an array");
@@ -54,6 +54,18 @@ function failing(cause, close) {
 /** @param {any} iterator */
 function isBuiltIn(iterator) {
   return BUILT_IN_TAG.test(iterator[Symbol.toStringTag]);
+}
+
+/**
+ * Returns whether this is `stream.iterator()` of a Node stream. Node's own has no tag, and that of `readable-stream` is a generator.
+ * @param {any} iterator
+ */
+function isNodeIterator(iterator) {
+  if (!iterator.stream?.pipe) return false;
+  if (isBuiltIn(iterator)) return true;
+  // An iterator that never starts leaves its stream alone.
+  const sample = iterator.stream.iterator?.();
+  return Boolean(sample) && Object.getPrototypeOf(iterator) === Object.getPrototypeOf(sample);
 }
 
 /**
