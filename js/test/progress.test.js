@@ -18,9 +18,6 @@ import { dial } from "../src/transport/sockets.js";
 import { run, tempFolder } from "./network.js";
 import { settled } from "./scenario.js";
 
-// Node's own WebSocket shows only whole messages.
-delete globalThis.WebSocket;
-
 async function keys(t) {
   const folder = await tempFolder(t);
   await run("keys", "--dir", folder);
@@ -44,36 +41,39 @@ function observe(t, channel) {
   return seen;
 }
 
-async function webSocket(t) {
+async function webSocket(t, security) {
   const server = new WebSocketServer({ host: "127.0.0.1", port: 0 });
   t.after(() => server.close());
   await once(server, "listening");
   const address = `ws://127.0.0.1:${server.address().port}`;
-  const [[far, { socket }], channel] = await Promise.all([once(server, "connection"), dial(address, new AbortController().signal)]);
+  const [[far, { socket }], channel] = await Promise.all([once(server, "connection"), dial(address, new AbortController().signal, security)]);
   return { far, socket, seen: observe(t, channel) };
 }
 
-test("4.8.1: pings and pongs are no progress", async (t) => {
-  const { far, seen } = await webSocket(t);
-  far.pong("unasked");
-  far.ping("are you there?");
-  await once(far, "pong");
-  assert.deepEqual(seen.reads, []);
-});
-
-for (const [length, header] of [[125, [125]], [300, [126, 1, 44]], [70_000, [127, 0, 0, 0, 0, 0, 1, 0x11, 0x70]]]) {
-  test(`4.8.1: each byte of a data frame of ${length} bytes is progress, and none of the pings around it`, async (t) => {
-    const { far, socket, seen } = await webSocket(t);
-    const ping = Uint8Array.of(0x89, 1, 0x82);
-    socket.write(ping);
-    // The payload looks like pings, and the header arrives byte by byte.
-    for (const byte of [0x82, ...header]) await Promise.all([once(seen, "read"), socket.write(Uint8Array.of(byte))]);
-    socket.write(Buffer.concat([Buffer.alloc(length, 0x89), ping]));
-    assert.deepEqual(await once(seen, "frame"), [length]);
-    far.ping("last");
-    for await (const [data] of on(far, "pong")) if (String(data) === "last") break;
-    assert.equal(seen.reads.reduce((sum, read) => sum + read), 1 + header.length + length);
+// Only `ws` can send headers.
+for (const [client, security] of [["Node's WebSocket", {}], ["ws", { headers: { a: "b" } }]]) {
+  test(`4.8.1: with ${client}, pings and pongs are no progress`, async (t) => {
+    const { far, seen } = await webSocket(t, security);
+    far.pong("unasked");
+    far.ping("are you there?");
+    await once(far, "pong");
+    assert.deepEqual(seen.reads, []);
   });
+
+  for (const [length, header] of [[125, [125]], [300, [126, 1, 44]], [70_000, [127, 0, 0, 0, 0, 0, 1, 0x11, 0x70]]]) {
+    test(`4.8.1: with ${client}, each byte of a data frame of ${length} bytes is progress, and none of the pings around it`, async (t) => {
+      const { far, socket, seen } = await webSocket(t, security);
+      const ping = Uint8Array.of(0x89, 1, 0x82);
+      socket.write(ping);
+      // The payload looks like pings, and the header arrives byte by byte.
+      for (const byte of [0x82, ...header]) await Promise.all([once(seen, "read"), socket.write(Uint8Array.of(byte))]);
+      socket.write(Buffer.concat([Buffer.alloc(length, 0x89), ping]));
+      assert.deepEqual(await once(seen, "frame"), [length]);
+      far.ping("last");
+      for await (const [data] of on(far, "pong")) if (String(data) === "last") break;
+      assert.equal(seen.reads.reduce((sum, read) => sum + read), 1 + header.length + length);
+    });
+  }
 }
 
 /** Wraps a socket, so that the test can keep back what TLS writes. `held` then has those bytes. */

@@ -1,12 +1,19 @@
-// When `ws` takes over from Node's own WebSocket.
+// What the package learns of Node's own WebSocket, and when `ws` takes over from it.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import http from "node:http";
+import { createSecureServer } from "node:http2";
+import https from "node:https";
+import { join } from "node:path";
 import { test } from "node:test";
 
+import { WebSocketServer } from "ws";
+
+import { HandshakeRefusal } from "../src/base/error.js";
 import { dial } from "../src/transport/sockets.js";
-import { member } from "./network.js";
+import { member, run, tempFolder } from "./network.js";
 import { reservedAddress } from "./port.js";
 
 const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
@@ -87,4 +94,71 @@ test("Node's own WebSocket is used first, and ws after a connection has gone sil
   link.lose("heartbeat-timeout");
   await link.online();
   assert.equal(request.mock.callCount(), 1);
+});
+
+async function addressOf(t, scheme, server) {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  return `${scheme}://127.0.0.1:${server.address().port}`;
+}
+
+/** Returns the reason in the error of a first dial, which Node's own WebSocket makes, and whether that is a refusal. */
+async function failureOf(address) {
+  const { message, cause } = await dial(address, new AbortController().signal).then(assert.fail, (error) => error);
+  return [message.replace(`cannot connect to ${address}: `, ""), cause instanceof HandshakeRefusal];
+}
+
+for (const [status, isRefusal] of [[401, true], [403, true], [502, false]]) {
+  test(`4.1.8: status ${status} is reported by Node's own WebSocket, as ${isRefusal ? "a" : "no"} refusal`, async (t) => {
+    const address = await addressOf(t, "ws", http.createServer((_, response) => response.writeHead(status).end()));
+    assert.deepEqual(await failureOf(address), [`Unexpected server response: ${status}`, isRefusal]);
+  });
+}
+
+async function identity(t) {
+  const folder = await tempFolder(t);
+  await run("keys", "--dir", folder);
+  await run("keys", "--dir", folder, "vault");
+  const [cert, key] = ["vault.pem", "vault.key"].map((file) => readFileSync(join(folder, file)));
+  return { cert, key };
+}
+
+test("4.1.8: status 401 over HTTP/2 is a refusal", async (t) => {
+  const agent = new Agent({ connect: { rejectUnauthorized: false } });
+  t.after(() => agent.destroy());
+  replace(t, globalThis, DISPATCHER, agent);
+  const server = createSecureServer({ ...(await identity(t)), settings: { enableConnectProtocol: true } });
+  server.on("stream", (stream) => stream.on("error", () => {}).respond({ ":status": 401 }, { endStream: true }));
+  assert.deepEqual(await failureOf(await addressOf(t, "wss", server)), ["Unexpected server response: 401", true]);
+});
+
+test("4.1.8: a certificate that Node's own WebSocket rejects is a refusal", async (t) => {
+  const [reason, isRefusal] = await failureOf(await addressOf(t, "wss", https.createServer(await identity(t))));
+  assert.match(reason, /^unable to verify the first certificate/);
+  assert.equal(isRefusal, true);
+});
+
+test("a closed port is reported by Node's own WebSocket", async () => {
+  const address = await reservedAddress();
+  assert.deepEqual(await failureOf(`ws://${address}`), [`connect ECONNREFUSED ${address}`, false]);
+});
+
+test("Node's own WebSocket releases its socket although the peer never answers the close", { timeout: 20_000 }, async (t) => {
+  const server = http.createServer();
+  const dialling = dial(await addressOf(t, "ws", server), new AbortController().signal);
+  const [request, socket, head] = await once(server, "upgrade");
+  t.after(() => socket.destroy());
+  new WebSocketServer({ noServer: true }).handleUpgrade(request, socket, head, () => socket.removeAllListeners("data").resume());
+  const channel = await dialling;
+  channel.close();
+  await once(socket, "end");
+});
+
+test("a dispatcher of the program makes the connection", async (t) => {
+  const paths = [];
+  const recording = (dispatch) => (options, handler) => (paths.push(options.path), dispatch(options, handler));
+  replace(t, globalThis, DISPATCHER, new Agent().compose(recording));
+  const address = await (await member(t, undefined, "svc")).listen("ws://127.0.0.1:0");
+  await (await member(t)).connect(`svc@${address}/path`);
+  assert.deepEqual(paths, ["/path"]);
 });

@@ -17,7 +17,7 @@ const POLL_INTERVAL = 5;
 /** Milliseconds that a closing connection waits for its peer before it is aborted. */
 export const LONGEST_END = 1000;
 
-/** One binary message is one frame. Under the package `ws`, a `reader` shows single reads. */
+/** One binary message is one frame. Under Node, a `reader` shows single reads. */
 export class WebChannel {
   #socket;
   /** @type {(() => void)[]} */
@@ -107,7 +107,7 @@ export class WebChannel {
     const tell = this.onclose;
     this.onframe = this.onbytes = this.onclose = null;
     this.#socket.close();
-    // The package `ws` would keep the socket and its buffers for 30 seconds.
+    // The package `ws` would keep the socket and its buffers for 30 seconds, and Node's own WebSocket for ever.
     if (this.#socket.terminate) backgroundTimer(() => this.#socket.terminate?.(), LONGEST_END);
     tell?.(reason);
   }

@@ -16,7 +16,7 @@ import { watchFrames, watchRecords } from "./reads.js";
 import { Deadline } from "../base/timer.js";
 
 export { selectProxy } from "./proxy.js";
-export { Fallback, isStandardConfigured } from "./standard.js";
+export { Fallback, dialStandard, isStandardConfigured } from "./standard.js";
 
 /** Bytes in a TLS record to a `wss://` address. A proxy that ends TLS forwards only whole records, and 16 KiB take 14 s at 1.2 kB/s. */
 const MAX_WEB_RECORD = 4096;

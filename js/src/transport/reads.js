@@ -47,7 +47,7 @@ export function watchFrames(stream, reader) {
   });
 }
 
-/** Follows the boundaries of WebSocket frames (RFC 6455, section 5.2). The package `ws` validates them. */
+/** Follows the boundaries of WebSocket frames (RFC 6455, section 5.2). The WebSocket itself validates them. */
 class FrameScanner {
   /** @type {number[]} What has arrived of an incomplete header, without its masking key. */
   #header = [];

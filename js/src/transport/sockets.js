@@ -84,15 +84,16 @@ export async function dial(address, signal, security = {}) {
   checkAddress(address);
   if (address.startsWith("tls://")) return (await loadNode()).dialTls(address, signal, security);
   if (!WEB.test(address)) return (await loadNode()).dialTcp(address, signal, security);
-  const { socket, demote, reader } = createWebSocket(isNode ? await loadNode() : {}, address, signal, security);
+  const { socket, demote, reader, failure } = createWebSocket(isNode ? await loadNode() : {}, address, signal, security);
   signal.addEventListener("abort", () => socket.close());
   await new Promise((resolve, reject) => {
     socket.onopen = resolve;
     // A browser does not tell a page which of the two it was.
     const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
-    socket.onerror = socket.onclose = ({ message, error }) => {
-      const failure = unreachable(address, message ? `: ${message}` : why);
-      reject(Object.assign(failure, lastingCause(error)));
+    socket.onerror = socket.onclose = (event) => {
+      const error = failure?.();
+      const message = error?.message || error?.code || event.message;
+      reject(Object.assign(unreachable(address, message ? `: ${message}` : why), lastingCause(error ?? event.error)));
     };
   });
   return Object.assign(new WebChannel(socket, reader), { demote });
@@ -117,7 +118,7 @@ function createWebSocket(node, address, signal, security) {
   const fallback = node.hasWs ? new node.Fallback(address, security.failed) : undefined;
   if (fallback?.prefersWs) return node.dialWeb(address, signal, security, { onrejected: fallback.withdraw });
   signal.addEventListener("abort", () => signal.reason !== "obsolete" && fallback?.engage());
-  return { socket: new WebSocket(address), demote: fallback?.engage };
+  return { ...(node.dialStandard?.(address) ?? { socket: new WebSocket(address) }), demote: fallback?.engage };
 }
 
 /** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */
