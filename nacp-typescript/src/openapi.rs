@@ -96,7 +96,7 @@ fn path_item(components: &mut Components, service: &Service, method: &Method) ->
         { "name": "Idempotency-Key", "in": "header", "schema": key,
           "description": "The job's key. The job continues without its client, and a repeat gets its outcome." },
         { "name": "Prefer", "in": "header", "schema": prefer,
-          "description": "With a key, `respond-async` asks for 202 as soon as the job is accepted." },
+          "description": "With a key, `respond-async` asks for 202 as soon as the job is accepted. An invalid argument then fails the job when it starts." },
     ]);
     let mut get = operation("_status", "Returns a job's state or outcome.", responses);
     let mut aborted = failures(components::problem_reference());

@@ -20,3 +20,11 @@ job = {"client": client, "body": GreeterCountBody(to=3), "idempotency_key": "gen
 assert greeter_count.sync(**job, prefer="respond-async").location == "/api/Greeter.count?key=generated"
 assert greeter_count.sync(**job) == 3
 assert greeter_count_status.sync(client=client, key="generated") == 3
+
+job = {"client": client, "body": GreeterCountBody(to=256), "idempotency_key": "invalid"}
+assert greeter_count.sync(**job, prefer="respond-async").location == "/api/Greeter.count?key=invalid"
+for problem in greeter_count.sync(**job), greeter_count_status.sync(client=client, key="invalid"):
+    assert (problem.status, problem.reason) == (422, "bad-argument"), problem
+assert greeter_count.sync(client=client, body=job["body"], prefer="respond-async").status == 422
+problem = greeter_count.sync(client=client, body=GreeterCountBody(to=3), idempotency_key="k" * 257, prefer="respond-async")
+assert (problem.status, problem.reason) == (400, "malformed"), problem
