@@ -2,27 +2,19 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { ClientRequest } from "node:http";
-import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "node:tls";
 
 import { dial } from "../src/transport/sockets.js";
 import { Client } from "./client.js";
-import { member, run, server, tempFolder } from "./network.js";
+import { authority, member, run, server } from "./network.js";
 
-async function authority(t) {
-  const folder = await tempFolder(t);
-  await run("keys", "--dir", folder);
-  await run("keys", "--dir", folder, "vault", "alice", "worker/*");
-  const read = (file) => readFileSync(join(folder, file));
-  return { folder, tls: (stem) => ({ ca: read("ca.pem"), cert: read(`${stem}.pem`), key: read(`${stem}.key`) }) };
-}
+const APPS = ["vault", "alice", "worker/*"];
 
 for (const scheme of ["tls://", "wss://"]) {
   test(`over ${scheme}, both certificates must name their apps`, { timeout: 20_000 }, async (t) => {
-    const [{ folder, tls }, other] = await Promise.all([authority(t), authority(t)]);
+    const [{ folder, tls }, other] = await Promise.all([authority(t, ...APPS), authority(t, ...APPS)]);
     const { target, address } = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], scheme);
     const alice = await member(t, target, "alice", { tls: tls("alice") });
     assert.equal(await alice.links.get("vault").request("add", { a: 1, b: 2 }), 3);
@@ -39,7 +31,7 @@ for (const scheme of ["tls://", "wss://"]) {
 }
 
 test("a wss:// dial succeeds if the server's hello arrives before the HTTP request has its socket", { timeout: 20_000 }, async (t) => {
-  const { folder, tls } = await authority(t);
+  const { folder, tls } = await authority(t, ...APPS);
   const { target } = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], "wss://");
   const { onSocket } = ClientRequest.prototype;
   const late = t.mock.method(ClientRequest.prototype, "onSocket", function (socket) {
@@ -54,7 +46,7 @@ test("a wss:// dial succeeds if the server's hello arrives before the HTTP reque
 });
 
 test("a tls:// listener admits only apps that its CA has certified", async (t) => {
-  const [{ folder, tls }, other] = await Promise.all([authority(t), authority(t)]);
+  const [{ folder, tls }, other] = await Promise.all([authority(t, ...APPS), authority(t, ...APPS)]);
   const vault = await member(t, undefined, "vault", { tls: tls("vault"), abilities: { who: (_, { caller }) => caller } });
   const target = `vault@${await vault.listen("tls://127.0.0.1:0")}`;
   assert.match(await run("call", target, "who", "--as", "alice", "--keys", folder), /^"?alice"?\n$/);
@@ -67,7 +59,7 @@ test("a tls:// listener admits only apps that its CA has certified", async (t) =
 });
 
 test("a stalled TLS handshake is closed at the handshake timeout or the limit", { timeout: 20_000 }, async (t) => {
-  const tls = (await authority(t)).tls("vault");
+  const tls = (await authority(t, ...APPS)).tls("vault");
   for (const options of [{ handshakeTimeout: 1 }, { handshakeTimeout: Infinity, limits: { maxUnregisteredPeers: 1 } }]) {
     const { host } = new URL(await (await member(t, undefined, "vault", { tls, ...options })).listen("tls://127.0.0.1:0"));
     const clients = [new Client(`vault@${host}`), new Client(`vault@${host}`)];
@@ -77,7 +69,7 @@ test("a stalled TLS handshake is closed at the handshake timeout or the limit", 
 });
 
 test("both implementations accept TLS 1.2 and 1.3, and refuse 1.1", async (t) => {
-  const { folder, tls } = await authority(t);
+  const { folder, tls } = await authority(t, ...APPS);
   const rust = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], "tls://");
   const node = await member(t, undefined, "vault", { tls: tls("vault") });
   for (const address of [rust.address, await node.listen("tls://127.0.0.1:0")]) {

@@ -1,6 +1,8 @@
 // Real `nacp-cli` processes and JavaScript apps on loopback, which end with their test.
 
 import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,6 +21,22 @@ export async function tempFolder(t) {
   const folder = await mkdtemp(join(tmpdir(), "nacp-"));
   t.after(() => rm(folder, { recursive: true }));
   return folder;
+}
+
+/** Creates a CA and the certificates of these apps. `tls(stem)` returns the option `tls` for one of them. */
+export async function authority(t, ...apps) {
+  const folder = await tempFolder(t);
+  await run("keys", "--dir", folder);
+  await run("keys", "--dir", folder, ...apps);
+  const read = (file) => readFileSync(join(folder, file));
+  return { folder, tls: (stem) => ({ ca: read("ca.pem"), cert: read(`${stem}.pem`), key: read(`${stem}.key`) }) };
+}
+
+/** Makes one of Node's servers listen, and returns its `HOST:PORT`. */
+export async function listening(t, server) {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  return `127.0.0.1:${server.address().port}`;
 }
 
 /** Starts the server whose arguments `command(address)` returns. `restart` starts it again at the address that it bound. */

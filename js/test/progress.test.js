@@ -3,9 +3,7 @@
 
 import assert from "node:assert/strict";
 import { EventEmitter, on, once } from "node:events";
-import { readFileSync } from "node:fs";
 import net from "node:net";
-import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { test } from "node:test";
 import tls from "node:tls";
@@ -15,22 +13,10 @@ import { WebSocketServer } from "ws";
 
 import { listen } from "../src/transport/node.js";
 import { dial } from "../src/transport/sockets.js";
-import { run, tempFolder } from "./network.js";
+import { authority, listening } from "./network.js";
 import { settled } from "./scenario.js";
 
-async function keys(t) {
-  const folder = await tempFolder(t);
-  await run("keys", "--dir", folder);
-  await run("keys", "--dir", folder, "vault");
-  const read = (file) => readFileSync(join(folder, file));
-  return { ca: read("ca.pem"), cert: read("vault.pem"), key: read("vault.key") };
-}
-
-async function portOf(t, server) {
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close());
-  return server.address().port;
-}
+const keys = async (t) => (await authority(t, "vault")).tls("vault");
 
 /** Records the lengths that a channel reports, and those of its frames. */
 function observe(t, channel) {
@@ -120,7 +106,7 @@ const SECURE = {
 async function dialSecure(t, scheme, credentials, upgrade) {
   const server = net.createServer();
   const connect = t.mock.method(net, "connect");
-  const dialling = dial(`${scheme}://127.0.0.1:${await portOf(t, server)}`, new AbortController().signal, { app: "vault", tls: credentials });
+  const dialling = dial(`${scheme}://${await listening(t, server)}`, new AbortController().signal, { app: "vault", tls: credentials });
   const [socket] = await once(server, "connection");
   const gated = gate(socket);
   const sender = await upgrade(new tls.TLSSocket(gated, { isServer: true, ...credentials }).on("error", () => {}));

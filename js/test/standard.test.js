@@ -2,18 +2,16 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import http from "node:http";
 import { createSecureServer } from "node:http2";
 import https from "node:https";
-import { join } from "node:path";
 import { test } from "node:test";
 
 import { WebSocketServer } from "ws";
 
 import { HandshakeRefusal } from "../src/base/error.js";
 import { dial } from "../src/transport/sockets.js";
-import { member, run, tempFolder } from "./network.js";
+import { authority, listening, member } from "./network.js";
 import { reservedAddress } from "./port.js";
 
 const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
@@ -62,9 +60,7 @@ test("ws takes over after a failed dial, and stays while the server is unreachab
 test("the standard WebSocket returns when a server rejects ws", async (t) => {
   breakStandard(t);
   const server = http.createServer((_, response) => response.writeHead(403).end());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close());
-  assert.deepEqual(await failures(`ws://127.0.0.1:${server.address().port}`, 4), ["standard", "ws", "standard", "ws"]);
+  assert.deepEqual(await failures(`ws://${await listening(t, server)}`, 4), ["standard", "ws", "standard", "ws"]);
 });
 
 test("a WebSocket that the program has replaced is never bypassed", async (t) => {
@@ -96,12 +92,6 @@ test("Node's own WebSocket is used first, and ws after a connection has gone sil
   assert.equal(request.mock.callCount(), 1);
 });
 
-async function addressOf(t, scheme, server) {
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close());
-  return `${scheme}://127.0.0.1:${server.address().port}`;
-}
-
 /** Returns the reason in the error of a first dial, which Node's own WebSocket makes, and whether that is a refusal. */
 async function failureOf(address) {
   const { message, cause } = await dial(address, new AbortController().signal).then(assert.fail, (error) => error);
@@ -110,30 +100,24 @@ async function failureOf(address) {
 
 for (const [status, isRefusal] of [[401, true], [403, true], [502, false]]) {
   test(`4.1.8: status ${status} is reported by Node's own WebSocket, as ${isRefusal ? "a" : "no"} refusal`, async (t) => {
-    const address = await addressOf(t, "ws", http.createServer((_, response) => response.writeHead(status).end()));
+    const address = `ws://${await listening(t, http.createServer((_, response) => response.writeHead(status).end()))}`;
     assert.deepEqual(await failureOf(address), [`Unexpected server response: ${status}`, isRefusal]);
   });
-}
-
-async function identity(t) {
-  const folder = await tempFolder(t);
-  await run("keys", "--dir", folder);
-  await run("keys", "--dir", folder, "vault");
-  const [cert, key] = ["vault.pem", "vault.key"].map((file) => readFileSync(join(folder, file)));
-  return { cert, key };
 }
 
 test("4.1.8: status 401 over HTTP/2 is a refusal", async (t) => {
   const agent = new Agent({ connect: { rejectUnauthorized: false } });
   t.after(() => agent.destroy());
   replace(t, globalThis, DISPATCHER, agent);
-  const server = createSecureServer({ ...(await identity(t)), settings: { enableConnectProtocol: true } });
+  const { cert, key } = (await authority(t, "vault")).tls("vault");
+  const server = createSecureServer({ cert, key, settings: { enableConnectProtocol: true } });
   server.on("stream", (stream) => stream.on("error", () => {}).respond({ ":status": 401 }, { endStream: true }));
-  assert.deepEqual(await failureOf(await addressOf(t, "wss", server)), ["Unexpected server response: 401", true]);
+  assert.deepEqual(await failureOf(`wss://${await listening(t, server)}`), ["Unexpected server response: 401", true]);
 });
 
 test("4.1.8: a certificate that Node's own WebSocket rejects is a refusal", async (t) => {
-  const [reason, isRefusal] = await failureOf(await addressOf(t, "wss", https.createServer(await identity(t))));
+  const { cert, key } = (await authority(t, "vault")).tls("vault");
+  const [reason, isRefusal] = await failureOf(`wss://${await listening(t, https.createServer({ cert, key }))}`);
   assert.match(reason, /^unable to verify the first certificate/);
   assert.equal(isRefusal, true);
 });
@@ -145,7 +129,7 @@ test("a closed port is reported by Node's own WebSocket", async () => {
 
 test("Node's own WebSocket releases its socket although the peer never answers the close", { timeout: 20_000 }, async (t) => {
   const server = http.createServer();
-  const dialling = dial(await addressOf(t, "ws", server), new AbortController().signal);
+  const dialling = dial(`ws://${await listening(t, server)}`, new AbortController().signal);
   const [request, socket, head] = await once(server, "upgrade");
   t.after(() => socket.destroy());
   new WebSocketServer({ noServer: true }).handleUpgrade(request, socket, head, () => socket.removeAllListeners("data").resume());
