@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-use unicode_ident::{is_xid_continue, is_xid_start};
+use nacp::proto::continues_a_word;
 
 /// Text from elsewhere, shown on one line: control characters, and others that would move a
 /// terminal's cursor or turn its text around, come out escaped.
@@ -32,9 +32,7 @@ fn attaches_to(base: char, character: char) -> bool {
     match character {
         '\0'..='\x7f' => false,
         '\u{200c}' | '\u{200d}' => !base.is_ascii(),
-        // The keycap of emoji is a mark that no identifier has.
-        '\u{20e3}' => true,
-        _ => is_xid_continue(character) && !is_xid_start(character),
+        _ => continues_a_word(character),
     }
 }
 

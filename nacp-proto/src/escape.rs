@@ -19,8 +19,8 @@ pub(crate) fn write_escaped(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Resu
     Ok(())
 }
 
-/// Holds for combining marks, which `escape_debug` escapes although many scripts need them.
-fn continues_a_word(character: char) -> bool {
+/// Holds for combining marks, which `escape_debug` escapes although many scripts need them, and for digits.
+pub fn continues_a_word(character: char) -> bool {
     match character {
         // The joiners are invisible.
         '\u{200c}' | '\u{200d}' => false,

@@ -111,6 +111,8 @@ pub use decoded::{Decoded, Envelope, EnvelopeRef, Malformed};
 #[doc(hidden)]
 pub use deflate::{Deflater, Inflater};
 pub use encoded::Encoded;
+#[doc(hidden)]
+pub use escape::continues_a_word;
 pub use form::Form;
 pub use frame::{FrameError, FrameHeader, MsgId};
 pub use frame_decoder::FrameDecoder;
