@@ -86,7 +86,7 @@ async fn serve(acceptor: TlsAcceptor) -> SocketAddr {
     };
     let app = NApp::builder("shop").handlers(Store.into_handlers());
     let app = app.forward_headers(["traceparent"]);
-    let app = app.policy_with(policy).isolate_users().start().await;
+    let app = app.policy_with(policy).start().await;
     let plain = async |headers: HeaderMap, basket: Json<Basket>| {
         let is_admitted = headers.get("authorization").is_some_and(|it| it == TOKEN);
         is_admitted

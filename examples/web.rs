@@ -185,7 +185,6 @@ impl Sessions {
 pub(crate) fn greeter(sessions: Sessions) -> Builder {
     NApp::builder("greeter")
         .policy_with(move |applicant| ready(sessions.admit(&applicant)))
-        .isolate_users()
         .handlers(Host.into_handlers())
 }
 

@@ -32,16 +32,6 @@ pub enum RouteError {
         "refusing to serve a route without authentication: set a policy, or call `admit_everybody`"
     )]
     NoPolicy,
-    /// Any admitted client could list, read and abort the others' jobs.
-    #[error(
-        "refusing to serve a route on which users share their jobs: call `isolate_users`, or set `rights`"
-    )]
-    NoIsolation,
-    /// Any admitted client could work on the hub's jobs.
-    #[error(
-        "refusing to serve a hub on a route while any app may work on its jobs: grant `Allowed::offer` to the workers"
-    )]
-    OpenHub,
 }
 
 /// Returns a route on which clients connect to the app by WebSocket, over HTTP/1.1 or, with axum's feature `http2`, over HTTP/2.
@@ -52,7 +42,7 @@ pub enum RouteError {
 ///
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// # fn user_of(_cookies: &str) -> Option<String> { None }
-/// let app = NApp::builder("chat").isolate_users().policy_with(async |applicant| {
+/// let app = NApp::builder("chat").policy_with(async |applicant| {
 ///     match applicant.headers.get("cookie").and_then(user_of) {
 ///         Some(user) => Admission::admit().principal(&user),
 ///         None => Admission::logged_out(),
@@ -84,8 +74,7 @@ pub enum RouteError {
 ///
 /// # Errors
 ///
-/// Fails unless the app has a policy and either [isolation](crate::Builder::isolate_users) or [rights](crate::Builder::rights), or
-/// [admits everybody](crate::Builder::admit_everybody).
+/// Fails unless the app has a policy, or [admits everybody](crate::Builder::admit_everybody).
 pub fn route<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<MethodRouter<S>, RouteError> {
     let route = Route::new(app)?;
     let methods = MethodFilter::GET.or(MethodFilter::CONNECT);
@@ -128,12 +117,6 @@ impl Route {
         let exposure = &options.exposure;
         if options.policy.is_none() && !exposure.admits_everybody {
             return Err(RouteError::NoPolicy);
-        }
-        if exposure.is_open_hub {
-            return Err(RouteError::OpenHub);
-        }
-        if !exposure.separates_users && !exposure.admits_everybody {
-            return Err(RouteError::NoIsolation);
         }
         Ok(Arc::new(Self {
             port: exposure.sockets.shared_port(),

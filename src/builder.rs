@@ -49,7 +49,6 @@ use store::Store;
 ///     .job("scan", scan)
 ///     .at_most(2)
 ///     .policy(Secrets::new([(AppId::new("reader")?, "its secret")]))
-///     .isolate_users()
 ///     .reconnect_grace(Duration::from_secs(600));
 /// let archive = archive.start().await?;
 /// assert_eq!(archive.listen_addresses().len(), 1);
@@ -84,7 +83,6 @@ pub struct Builder {
     max_message_bytes: Option<u64>,
     handlers: Handlers,
     is_at_most_once: bool,
-    isolates_users: bool,
     jobs: nacp_jobs::Config,
     storage: Option<Store<Arc<dyn JobStorage>>>,
     hub: Option<Store<Hub>>,
@@ -118,7 +116,6 @@ impl Builder {
             max_message_bytes: None,
             handlers: Handlers::default(),
             is_at_most_once: false,
-            isolates_users: false,
             jobs: nacp_jobs::Config::default(),
             storage: None,
             hub: None,

@@ -93,11 +93,10 @@ macro_rules! common {
                 self.invocation.request_id()
             }
 
-            /// Returns the user whose request this is, if the app [isolates its users](crate::Builder::isolate_users). A stored job
-            /// keeps its user across restarts.
+            /// Returns the verified user whose request this is. A stored job keeps its user across restarts.
             ///
-            /// It is `None` for a job that a hub has assigned or that was stored without isolation, and for a call whose link was
-            /// dropped as it arrived.
+            /// It is `None` for a stranger, for the local user of an app without a policy, and for a job that a hub has assigned or
+            /// that was stored without a user.
             pub fn user(&self) -> Option<crate::auth::UserId> {
                 self.invocation.user()
             }

@@ -16,9 +16,9 @@ impl NApp {
     /// Reconnects to every app that this one has dialled, with the credential that [`auth_with`](crate::Builder::auth_with) or
     /// [`http_headers_with`](crate::Connect::http_headers_with) returns now. Call it after each login and logout.
     ///
-    /// At a server that [isolates its users](crate::Builder::isolate_users), everything resumes if the user is the same. Otherwise the earlier
+    /// Everything resumes if the user is the same. Otherwise the earlier
     /// requests, watches and subscriptions fail with [`UserChanged`](crate::Undelivered::UserChanged). Later ones wait for the new
-    /// connection, and fail in the same way if this is called again first. Any other server receives all of them as the new user.
+    /// connection, and fail in the same way if this is called again first.
     ///
     /// It also redials an app that has refused a reconnect. A connection for which reconnecting is off is just closed.
     #[doc(alias("login", "logout"))]
@@ -166,10 +166,6 @@ impl RegisterPolicy for Secrets {
             Some(auth) if self.are_met_by(&applicant.app, auth) => Admission::admit(),
             Some(_) | None => Admission::refuse(),
         }
-    }
-
-    fn sets_terms(&self) -> bool {
-        false
     }
 }
 

@@ -76,7 +76,6 @@ async fn credentials_are_never_logged() {
         .with_writer(writer)
         .init();
     let server = NApp::builder("greeter")
-        .isolate_users()
         .policy_with(async |applicant: Applicant| {
             let admission = match applicant.app.as_str() {
                 "page" => Admission::admit().value(SECRET),

@@ -5,13 +5,13 @@ mod holding;
 #[cfg(feature = "http")]
 mod http;
 mod hub;
-pub(crate) mod isolation;
 mod lazy;
 mod reserved;
 mod routing;
 mod shutdown;
 mod startup;
 mod streams;
+mod users;
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -82,6 +82,7 @@ impl Endpoint {
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
         node.report_unsent();
         node.report_unstarted();
+        node.tag_users(users::tag);
         let (limits, window) = (config.clone(), config.stream_window);
         Self {
             feed: node.is_gateway().then(|| Box::new(Feed::new(unix))),

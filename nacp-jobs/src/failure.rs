@@ -1,12 +1,15 @@
 //! Error responses and what they mean (specification, sections 8 and 15).
 
-use nacp_link::Answer;
+use nacp_link::{Answer, Node, User};
 use nacp_proto::{Payload, Text};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const FAILED: &str = "processor-failed";
 pub(crate) const REJECTED: &str = "processor-rejected";
 pub(crate) const KEY_IN_USE: &str = "key-in-use";
+
+/// What a worker must do to accept a hub that it has not dialled.
+pub(crate) const GRANT_ATTEMPTS: &str = "grant the hub `NApp.attempt` at the worker, with `Allowed::run` in Rust, `--hub` in `nacp-cli work`, or the option `hubs`";
 
 /// The kind of the refusal that gives a queued job back to its dispatcher.
 pub(crate) const RECALLED: &str = "recalled";
@@ -28,6 +31,9 @@ pub struct Failure {
     /// The cause, if it is known: usually one of the constants of this type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<Text>,
+    /// Set if the error is internal: the id under which the worker has logged it. Users outside the service get only that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_id: Option<Text>,
     /// Whether the worker accepts no work at the moment, so that another may be tried.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unavailable: bool,
@@ -196,6 +202,34 @@ impl FailureClass {
             Some(REJECTED | "key-in-use" | "limit-reached" | "forbidden") => Self::Refused,
             _ => Self::Failed,
         }
+    }
+}
+
+/// Returns the text that an outsider gets for an internal error (specification, 20.5).
+pub(crate) fn withheld(id: &str) -> String {
+    format!("internal error {id}")
+}
+
+/// Returns the payload of an error response as an outsider may see it.
+pub(crate) fn for_outsider(payload: Payload) -> Payload {
+    let mut failure = Failure::read(&payload);
+    match &failure.error_id {
+        Some(id) => {
+            failure.error = withheld(id);
+            crate::wire::encode(&failure)
+        }
+        None => payload,
+    }
+}
+
+/// Returns a response as this user may see it.
+#[inline]
+pub(crate) fn for_user(node: &Node, user: Option<&User>, answer: Answer) -> Answer {
+    match answer.why() {
+        Some(why) if user.is_none_or(|user| node.is_outsider(user)) => {
+            Answer::not_ok(why, for_outsider(answer.payload().clone()))
+        }
+        Some(_) | None => answer,
     }
 }
 

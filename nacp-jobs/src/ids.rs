@@ -40,7 +40,7 @@ pub enum StreamOwner {
 pub(crate) struct JobKey {
     pub(crate) name: Text,
     pub(crate) key: Text,
-    /// The namespace that the worker has assigned to the caller; `None` for the shared one.
+    /// Whom it [belongs to](crate::owner::scope). `None` only in an earlier store.
     pub(crate) scope: Option<Text>,
 }
 

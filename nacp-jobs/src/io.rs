@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use hashbrown::HashMap;
 use nacp_link::{
     Answer, Event, LinkState, Node, Refused, Request, RunningId, Settlement, Token, Undelivered,
-    UserId,
 };
 use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text};
 
@@ -34,6 +33,9 @@ pub(crate) const DRAIN_CHECK: Duration = Duration::from_secs(1);
 
 /// A heartbeat's response is not replayed after a disconnect, so the call would otherwise stay open as long as its link.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The most names whose denied offers are logged. Any app can declare any.
+const MAX_DENIED: usize = 64;
 
 /// Returns the instant `delay` after `start`.
 pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
@@ -155,7 +157,7 @@ pub(crate) struct Io {
     /// Set at a hub.
     loopback: Option<Box<Loopback>>,
     last_id: u64,
-    has_warned_of_offers: bool,
+    denied_offers: BTreeSet<Text>,
 }
 
 impl Io {
@@ -171,7 +173,7 @@ impl Io {
             purposes: HashMap::new(),
             loopback: None,
             last_id: 0,
-            has_warned_of_offers: false,
+            denied_offers: BTreeSet::new(),
         }
     }
 
@@ -335,36 +337,24 @@ impl Io {
         self.respond_awaited(request, answer, None);
     }
 
-    /// Returns whether an app may be given work that it declares. `is_confined`: the user has chosen the workers.
-    pub(crate) fn may_offer(&mut self, app: &AppId, name: &str, is_confined: bool) -> bool {
-        if self.node.isolates_users() {
-            return self.may_user_offer(app, name);
-        }
-        let Some(rights) = self.node.config().permissions() else {
-            return true;
-        };
-        let ruling = rights.allow_offer(app, name);
-        if ruling.is_none()
-            && !is_confined
-            && !std::mem::replace(&mut self.has_warned_of_offers, true)
+    /// Returns whether an app may be given work that it declares, and logs the first refusal for each name.
+    pub(crate) fn may_offer(&mut self, app: &AppId, name: &Text) -> bool {
+        let is_allowed = self.node.may_offer(app, name);
+        if !is_allowed
+            && self.denied_offers.len() < MAX_DENIED
+            && self.denied_offers.insert(name.clone())
         {
-            tracing::warn!(
-                "permissions are set, but any app may offer any name and receive its arguments: use `Allowed::offer`"
-            );
+            tracing::warn!(%app, name = name.as_str(), "this app gets no work for a name that it declares: to allow that, grant it `Allowed::offer`, or `offer` in a configuration file");
         }
-        ruling.unwrap_or(true)
+        is_allowed
     }
 
-    /// A member of a gateway has no user until it is addressed, so its id stands for it.
-    fn may_user_offer(&mut self, app: &AppId, name: &str) -> bool {
-        let unlinked = || UserId::of_app(app).filter(|_| !self.is_online(app));
-        let user = self.node.user_of(app).cloned().or_else(unlinked);
-        let both = self.node.config().permissions().zip(user);
-        let ruling = both.and_then(|(rights, user)| rights.allow_offer(user.as_app_id(), name));
-        if ruling.is_none() && !std::mem::replace(&mut self.has_warned_of_offers, true) {
-            tracing::warn!(%app, name, "an app that isolates its users ignores workers without a permission: use `Allowed::offer`");
-        }
-        ruling == Some(true)
+    /// Returns whether an app must not read the text of an internal error.
+    pub(crate) fn is_outsider(&self, app: &AppId) -> bool {
+        let user = self.node.user_of(app);
+        user.map_or(app != self.node.app_id(), |user| {
+            self.node.is_outsider(user)
+        })
     }
 
     pub(crate) fn is_online(&self, app: &AppId) -> bool {

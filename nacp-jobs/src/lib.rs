@@ -36,7 +36,6 @@ pub use effect::mailbox::Interrupted;
 pub use effect::mailbox::Mailbox;
 pub use effect::{Change, Effect, Outcome, Part, Start};
 pub use endpoint::Endpoint;
-pub use endpoint::isolation::IsolationError;
 pub use failure::{Failure, FailureClass};
 #[doc(hidden)]
 pub use hub::HubPage;

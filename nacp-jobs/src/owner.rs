@@ -14,7 +14,7 @@ pub(crate) mod log;
 pub(crate) mod pool;
 pub(crate) mod readers;
 pub(crate) mod record;
+pub(crate) mod scope;
 pub(crate) mod set;
 pub(crate) mod shares;
 pub(crate) mod uptime;
-pub(crate) mod users;

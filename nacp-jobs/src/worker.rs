@@ -73,6 +73,8 @@ pub(crate) struct Worker {
     readers: Readers,
     controls: Controls,
     hubs: Hubs,
+    /// Whether the store had jobs in [earlier scopes](crate::owner::scope).
+    has_earlier_scopes: bool,
     outcomes: Outcomes,
     store: Store,
 }
@@ -90,6 +92,7 @@ impl Worker {
             readers: Readers::default(),
             controls: Controls::default(),
             hubs: Hubs::default(),
+            has_earlier_scopes: false,
             outcomes: Outcomes::new(&config, now),
             store: Store::default(),
         }

@@ -4,8 +4,7 @@ use std::time::Duration;
 use nacp_proto::{AppId, Decl};
 use thiserror::Error;
 
-use crate::rights::allows_user;
-use crate::{Rights, UserId, Wish};
+use crate::Rights;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -51,9 +50,11 @@ pub enum OverflowPolicy {
 #[non_exhaustive]
 #[doc(alias("admission"))]
 pub enum Admittance {
-    /// Admits every app.
+    /// Admits every app. Those on this machine are one user, which may do everything. The others are strangers.
     #[default]
     All,
+    /// Admits every app as a stranger, also one on this machine, which may be a proxy.
+    Strangers,
     /// Asks the driver's policy: each register produces an [`Event::Authorize`](crate::Event::Authorize).
     Ask,
 }
@@ -90,21 +91,27 @@ macro_rules! options {
             /// Zero unless retries may be further apart than by default.
             pub(crate) longest_backoff: Duration,
             pub(crate) compress: bool,
-            /// Set if the node isolates its users.
-            pub(crate) user_hash: Option<fn(&UserId) -> [u8; 16]>,
+            pub(crate) is_id_generated: bool,
             $(pub(crate) $name: $type,)+
         }
 
         impl Config {
             /// The defaults of the specification, for the node named `app_id`.
             pub fn new(app_id: AppId) -> Self {
-                Self { app_id, memory_max: None, longest_backoff: Duration::ZERO, compress: false, user_hash: None, $($name: $default,)+ }
+                Self { app_id, memory_max: None, longest_backoff: Duration::ZERO, compress: false, is_id_generated: false, $($name: $default,)+ }
             }
 
             /// Changes the node's name.
             #[must_use]
             pub fn rename(self, app_id: AppId) -> Self {
                 Self { app_id, ..self }
+            }
+
+            /// Changes the node's name to one that was generated for this process, and tells its peers so.
+            #[doc(hidden)]
+            #[must_use]
+            pub fn generated(self, app_id: AppId) -> Self {
+                Self { app_id, is_id_generated: true, ..self }
             }
 
             $(
@@ -260,17 +267,8 @@ impl Config {
         self.overflow == OverflowPolicy::Strict
     }
 
-    pub(crate) const fn isolates_users(&self) -> bool {
-        self.user_hash.is_some()
-    }
-
-    /// Returns whether the rights let an app do this or, under isolation, its user.
-    pub(crate) fn may(&self, app: &AppId, user: Option<&UserId>, wish: Wish<'_>) -> bool {
-        let rights = self.permissions();
-        if self.isolates_users() {
-            return user.is_some_and(|user| allows_user(rights, user, wish));
-        }
-        rights.is_none_or(|rights| rights.allow(app, wish))
+    pub(crate) const fn has_policy(&self) -> bool {
+        matches!(self.admittance, Admittance::Ask)
     }
 
     /// Returns the permissions set by [`rights`](Self::rights).

@@ -14,7 +14,7 @@ const FIRST_SWEEP: usize = 1024;
 pub enum Consumer {
     /// All connections from one source, if no policy identifies their apps, or it names no principal for a visit.
     Source(Source),
-    /// A user with all its apps under isolation, and otherwise an app.
+    /// A principal with all its apps, or else an app.
     Named(AppId),
 }
 

@@ -1,7 +1,7 @@
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use hashbrown::HashMap;
-use nacp_proto::{AppId, Text};
+use nacp_proto::AppId;
 
 use crate::rights::{JobAccess, JobAction, Rights, Wish};
 
@@ -26,23 +26,15 @@ pub struct Grants(Arc<RwLock<Granted>>);
 struct Granted {
     others: Allowed,
     apps: HashMap<AppId, Allowed>,
-    /// Stays set, so that revoking the last permission to offer does not open offering to all.
-    restricts_offers: bool,
 }
 
 impl Granted {
     fn of(&self, app: &AppId) -> &Allowed {
         app.lookup(|app| self.apps.get(app)).unwrap_or(&self.others)
     }
-
-    /// Returns the prefix whose apps own this app's jobs together.
-    fn co_owners(&self, app: &AppId) -> Option<AppId> {
-        self.of(app).shares_jobs.then(|| app.kind())?
-    }
 }
 
-/// One app's permissions in [`Grants`]. The name `*` matches every ability or job, but no [built-in](Wish::BuiltIn) of an
-/// app that isolates its users.
+/// One app's permissions in [`Grants`]. The name `*` matches every ability or job, but no [built-in](Wish::BuiltIn).
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Allowed {
@@ -53,7 +45,6 @@ pub struct Allowed {
     steers: Vec<String>,
     watches: Vec<String>,
     offers: Vec<String>,
-    has_private_keys: bool,
     shares_jobs: bool,
     max_priority: Option<i32>,
 }
@@ -73,7 +64,7 @@ impl Allowed {
         self
     }
 
-    /// Allows starting this job and joining it by key.
+    /// Allows starting this job, and joining the user's own by key.
     pub fn run(mut self, job: impl Into<String>) -> Self {
         self.runs.push(job.into());
         self
@@ -94,31 +85,22 @@ impl Allowed {
         self
     }
 
-    /// Allows listing the jobs of this name and joining them, but not starting or controlling them.
+    /// Allows listing all users' jobs of this name, and following them at a hub, but not starting or controlling them.
     pub fn watch(mut self, job: impl Into<String>) -> Self {
         self.watches.push(job.into());
         self
     }
 
-    /// Allows the app to receive `run_any` and `request_any` requests
-    /// for this name.
+    /// Allows the app to receive a hub's jobs of this name, and `run_any` and `request_any` requests for it.
     ///
-    /// Once any entry of a [`Grants`] uses this, all offering needs permission; until then any app may offer any name. After
-    /// changing it for a connected app, call `revise_rights`.
+    /// After changing it for a connected app, call `revise_rights`.
     pub fn offer(mut self, name: impl Into<String>) -> Self {
         self.offers.push(name.into());
         self
     }
 
-    /// Gives each app its own [scope](Rights::key_scope) of idempotency keys, so that guessing a key reaches no other
-    /// app's job. The app must keep its id across restarts to find its jobs again.
-    pub const fn private_keys(mut self) -> Self {
-        self.has_private_keys = true;
-        self
-    }
-
-    /// Lets the apps of one prefix, such as the processes `backend/*`, list and control each other's jobs as their own. With
-    /// [`private_keys`](Self::private_keys), they also have one scope of keys.
+    /// Lets the apps of one prefix, such as the processes `backend/*`, be one [owner](Rights::owner) of their jobs and
+    /// idempotency keys.
     pub const fn shared_jobs(mut self) -> Self {
         self.shares_jobs = true;
         self
@@ -167,11 +149,7 @@ impl Grants {
     /// Creates a table in which `others` applies to every app without an [entry](Self::set).
     pub fn new(others: Allowed) -> Self {
         let apps = HashMap::new();
-        Self(Arc::new(RwLock::new(Granted {
-            restricts_offers: !others.offers.is_empty(),
-            others,
-            apps,
-        })))
+        Self(Arc::new(RwLock::new(Granted { others, apps })))
     }
 
     /// Replaces an app's permissions. A prefix such as `render/*` applies to every app under it
@@ -180,9 +158,7 @@ impl Grants {
     /// A certificate or secret for `render/*` can claim any id under that prefix, including a
     /// privileged `render/boss`. Keep privileged ids outside shared prefixes.
     pub fn set(&self, app: AppId, allowed: Allowed) {
-        let mut granted = self.write();
-        granted.restricts_offers |= !allowed.offers.is_empty();
-        granted.apps.insert(app, allowed);
+        self.write().apps.insert(app, allowed);
     }
 
     /// Removes an app's entry, so that its prefix's entry or the default applies.
@@ -207,28 +183,16 @@ impl Rights for Grants {
     fn allow_offer(&self, app: &AppId, name: &str) -> Option<bool> {
         let granted = self.read();
         let allowed = granted.of(app);
-        granted
-            .restricts_offers
-            .then(|| allowed.is_everything || has(&allowed.offers, name))
+        Some(allowed.is_everything || has(&allowed.offers, name))
     }
 
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-        let granted = self.read();
-        let watches =
-            access.action == JobAction::Watch && has(&granted.of(app).watches, access.name);
-        (watches || access.is_shared_with(app, |app| granted.co_owners(app))).then_some(true)
+        let is_watch = access.action == JobAction::Watch;
+        (is_watch && has(&self.read().of(app).watches, access.name)).then_some(true)
     }
 
-    fn key_scope(&self, app: &AppId, _: &str) -> Option<Text> {
-        let granted = self.read();
-        let owner = || granted.co_owners(app).unwrap_or_else(|| app.clone());
-        let is_private = granted.of(app).has_private_keys;
-        is_private.then(|| owner().as_str().into())
-    }
-
-    fn principal(&self, app: &AppId) -> Option<AppId> {
-        let granted = self.read();
-        app.lookup(|entry| granted.apps.contains_key(entry).then(|| entry.clone()))
+    fn owner(&self, app: &AppId) -> Option<AppId> {
+        self.read().of(app).shares_jobs.then(|| app.kind())?
     }
 
     fn max_priority(&self, app: &AppId, _: &str) -> Option<i32> {

@@ -160,6 +160,8 @@ pub use login::Login;
 pub use members::{Members, MembersPage, Seen};
 pub use nacp_proto::Source;
 pub use nacp_queue::Load;
+#[doc(hidden)]
+pub use node::Caller;
 pub use node::{Node, Origin};
 #[doc(hidden)]
 pub use peer::TRANSFER_PAUSE;
@@ -176,3 +178,5 @@ pub use terms::{PolicyValue, Terms};
 pub use transmit::Transmit;
 pub use undelivered::{Refused, Undelivered};
 pub use user::UserId;
+#[doc(hidden)]
+pub use user::{Role, User};

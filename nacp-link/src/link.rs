@@ -52,7 +52,7 @@ use crate::ids::LinkKey;
 use crate::out::Out;
 use crate::peer::{Ack, Peer, receipt_validity};
 use crate::timers::{Alarm, Timer};
-use crate::{Config, LinkInfo, LinkState, Login, PeerId, UserId};
+use crate::{Config, LinkInfo, LinkState, Login, PeerId, Role, User};
 use calls::Calls;
 use context::Context;
 use inbound::Inbound;
@@ -123,6 +123,7 @@ impl Link {
                 user: None,
                 state: State::Connecting { grace },
                 session: Session::new(id),
+                is_dialled: false,
                 is_visit: false,
                 drain: None,
                 memory: Memory::new(account, config.memory_reserve()),
@@ -340,12 +341,27 @@ impl Link {
         &self.cx.app
     }
 
-    pub(crate) const fn user(&self) -> Option<&UserId> {
+    pub(crate) const fn user(&self) -> Option<&User> {
         self.cx.user.as_ref()
     }
 
-    pub(crate) fn set_user(&mut self, user: Option<UserId>) {
+    pub(crate) fn set_user(&mut self, user: Option<User>) {
         self.cx.user = user;
+    }
+
+    /// Records that we dial the app. That says nothing of a stranger or a principal that has its id.
+    pub(crate) fn set_dialled(&mut self) {
+        let is_app = |user: &User| user.role != Role::Stranger && user.name == self.cx.app;
+        self.cx.is_dialled = self.user().is_some_and(is_app);
+    }
+
+    pub(crate) const fn is_dialled(&self) -> bool {
+        self.cx.is_dialled
+    }
+
+    #[inline]
+    pub(crate) fn is_addressable(&self) -> bool {
+        self.user().is_none_or(|user| user.is_addressable)
     }
 
     pub(crate) const fn login(&self) -> Login {

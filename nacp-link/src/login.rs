@@ -20,8 +20,8 @@ const MAX_GAPS: usize = 64;
 )]
 pub struct Login(pub u64);
 
-/// The hash by which an isolating app names its caller's user.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The hash by which an app names its caller's user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct UserTag {
     user: Text,
 }
@@ -31,12 +31,7 @@ impl UserTag {
         Self { user: hex(hash) }
     }
 
-    pub(crate) fn read(payload: &Payload) -> Option<Self> {
-        let tag: Self = payload.decode().ok()?;
-        (tag.user.len() <= PeerInfo::MAX_TAG_BYTES).then_some(tag)
-    }
-
-    /// Returns the tag in the response to a register.
+    /// Returns the tag in an introduction, or in the response to one or to a register.
     pub(crate) fn of(info: &PeerInfo) -> Option<Self> {
         info.user_tag.clone().map(|user| Self { user })
     }
@@ -187,7 +182,9 @@ impl Logins {
 
     /// A load-balanced request can move to a replica that was unknown when it was made.
     fn first_binding(&self, tag: UserTag) -> Binding {
-        let replicas = self.apps.values().filter(|it| it.tag == tag);
+        // In the first login all bindings are alike, and a server has one for each client behind its gateway.
+        let replicas = (self.current != Login::default()).then(|| self.apps.values());
+        let replicas = replicas.into_iter().flatten().filter(|it| it.tag == tag);
         let replica = replicas.max_by_key(|it| (it.since, it.unconfirmed.is_none(), it.gaps.len()));
         replica.cloned().unwrap_or_else(|| Binding {
             tag,
@@ -217,15 +214,6 @@ mod tests {
     fn admit(logins: &mut Logins, app: &str, user: u8) {
         logins.handle_tag(&id(app), UserTag::new([user; 16]), true);
         logins.confirm(&id(app));
-    }
-
-    #[test]
-    fn a_tag_has_at_most_64_bytes() {
-        let read = |bytes| {
-            let user = "a".repeat(bytes).into();
-            UserTag::read(&Payload::new(&UserTag { user }).unwrap())
-        };
-        assert_eq!([64, 65].map(|bytes| read(bytes).is_some()), [true, false]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod receiving;
 mod deadlines;
 mod registration;
 mod sending;
+mod users;
 
 mod capacity;
 mod draining;
@@ -37,14 +38,16 @@ use crate::out::Out;
 use crate::peer::{Peer, Stage};
 use crate::report::Interest;
 use crate::wire_level::WireLevel;
-use crate::{Cause, Config, DialId, Event, PeerId, Source, Transmit, Wish};
+use crate::{Cause, Config, DialId, Event, PeerId, Source, Transmit};
 use draining::Delivery;
 use ending::Phase;
 use evicted::EvictedLinks;
-use gateway::{Fabric, Watchers};
+use gateway::{Fabric, Senders, Watchers};
 use memory::Memory;
 use registration::{Admission, Admitted, Dials};
 use routing::{Absences, Gateways, Links, Refusals};
+pub use users::Caller;
+use users::Departed;
 
 /// The ability by which apps behind a gateway introduce themselves.
 const INTRODUCE: &str = "NApp.introduce";
@@ -95,9 +98,9 @@ pub struct Node {
     /// Boxed, so that spare capacity costs little.
     peers: SlotMap<PeerId, Box<Peer>>,
     admission: Admission,
-    policy_sets_terms: bool,
-    /// `None` unless the policy sets terms, or has admitted an app behind a gateway.
-    admitted: Option<Box<Admitted>>,
+    admitted: Admitted,
+    /// Without it, the node sends no user tags.
+    user_hash: Option<fn(&str) -> [u8; 16]>,
     dials: Dials,
     logins: Logins,
     links: Links,
@@ -109,6 +112,8 @@ pub struct Node {
     /// The other gateways, if we share apps with them.
     fabric: Option<Box<Fabric>>,
     watchers: Watchers,
+    senders: Senders,
+    departed: Departed,
     phase: Phase,
     delivery: Option<Box<Delivery>>,
     /// Inputs since links and memory were last updated.
@@ -204,15 +209,10 @@ impl Node {
         self.out.reports_unstarted = true;
     }
 
-    /// Returns whether the [permissions](Config::rights) allow the app this action.
-    pub fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
-        self.config.may(app, self.user_of(app), wish)
-    }
-
     /// Returns whether a policy authenticates registers.
     #[doc(hidden)]
     pub fn has_policy(&self) -> bool {
-        self.config.admittance == crate::Admittance::Ask
+        self.config.has_policy()
     }
 
     /// Selects the reports to produce. Initially there are none.

@@ -19,7 +19,8 @@ use crate::ids::{DialId, LinkKey, PeerId};
 use crate::out::{self, Out};
 use crate::relay_window::RelayWindow;
 use crate::timers::{Alarm, Timer};
-use crate::{AuthorizeId, Source, Terms, Transmit};
+use crate::user::Notice;
+use crate::{AuthorizeId, Source, Terms, Transmit, User};
 use acks::Acks;
 pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
 pub use transfers::TRANSFER_PAUSE;
@@ -77,7 +78,7 @@ pub(crate) struct Applicant {
 }
 
 impl Applicant {
-    pub(crate) fn new(app: AppId, id: MessageId, register: Register) -> Self {
+    pub(crate) fn new(app: AppId, id: MessageId, register: Register, terms: Terms) -> Self {
         Self {
             app,
             id,
@@ -86,7 +87,7 @@ impl Applicant {
             asked: None,
             is_our_gateway: false,
             is_revised: false,
-            terms: Terms::default(),
+            terms,
         }
     }
 }
@@ -144,6 +145,12 @@ pub(crate) struct Peer {
     id: PeerId,
     source: Source,
     is_dialled: bool,
+    /// Whether its other end is on this machine.
+    is_local: bool,
+    /// Whether a web page or an HTTP client has opened it.
+    is_web: bool,
+    /// The last sender notice, which a gateway has sent on it (specification, 20.4.3).
+    notice: Option<Box<Notice>>,
     /// Whether it carries one HTTP request.
     is_visitor: bool,
     /// What it makes us keep.
@@ -185,6 +192,9 @@ impl Peer {
             id,
             source,
             is_dialled: false,
+            is_local: !source.is_elsewhere(),
+            is_web: false,
+            notice: None,
             is_visitor: false,
             account,
             stage: Stage::New,
@@ -229,6 +239,32 @@ impl Peer {
 
     pub(crate) const fn is_dialled(&self) -> bool {
         self.is_dialled
+    }
+
+    pub(crate) const fn is_local(&self) -> bool {
+        self.is_local
+    }
+
+    pub(crate) const fn set_remote(&mut self) {
+        self.is_local = false;
+    }
+
+    pub(crate) const fn is_web(&self) -> bool {
+        self.is_web || self.is_visitor
+    }
+
+    pub(crate) const fn set_web(&mut self) {
+        self.is_web = true;
+    }
+
+    /// Returns the user in the last sender notice, if that was about this app.
+    pub(crate) fn sender(&self, app: &AppId) -> Option<&User> {
+        let notice = self.notice.as_ref().filter(|it| it.app == *app)?;
+        Some(&notice.user)
+    }
+
+    pub(crate) fn set_notice(&mut self, notice: Notice) {
+        self.notice = Some(Box::new(notice));
     }
 
     pub(crate) const fn relay_window(&self) -> RelayWindow {

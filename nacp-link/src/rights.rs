@@ -1,17 +1,21 @@
 use std::fmt;
 
-use nacp_proto::{AppId, RequestKind, Text};
+use nacp_proto::{AppId, RequestKind};
 
-use crate::UserId;
 use crate::exposure::is_of_request;
 use crate::request::OPEN_STREAMS;
+use crate::{Config, Role, User};
+
+/// Begins the name of every built-in ability and job.
+pub(crate) const BUILT_IN: &str = "NApp.";
 
 /// Authorization: the permissions of admitted apps. Implemented for closures.
 ///
 /// It is called for each action while the node is locked, so it must return quickly and must not call the app. A denied
 /// action gets the response `forbidden`.
 ///
-/// An app that isolates its users passes the [`UserId`] in place of each app id, also as a job's owner.
+/// `app` is the caller's [`UserId`](crate::UserId): `user:ann` for the principal `ann`, and otherwise its app id. A stranger or a local
+/// app can claim any id that does not begin with `user:`.
 #[doc(alias("authorization", "permissions"))]
 pub trait Rights: Send + Sync {
     /// Returns whether the app may perform the action.
@@ -20,30 +24,26 @@ pub trait Rights: Send + Sync {
     /// Returns whether an app that declares an ability or a job may be given load-balanced requests for it, and with them
     /// their arguments. A gateway leaves a denied name out of its member list.
     ///
-    /// The default, `None`, leaves offering unrestricted, which is logged once as a warning.
+    /// The default, `None`, allows it to local and dialled apps, and for what a gateway lists.
     fn allow_offer(&self, _app: &AppId, _name: &str) -> Option<bool> {
         None
     }
 
     /// Returns whether an app may start, watch or control one particular job. Starting also requires [`Wish::Run`].
     ///
-    /// With the default, `None`, [`Wish::Run`] allows all three to an app that knows the key, and [`Wish::Steer`] allows
+    /// With the default, `None`, [`Wish::Run`] allows all three for the user's own jobs, and [`Wish::Steer`] allows
     /// listing and controlling every job of the name.
     fn allow_job(&self, _app: &AppId, _access: JobAccess<'_>) -> Option<bool> {
         None
     }
 
-    /// Returns the namespace of the idempotency keys that an app uses for a job, such as its id or its tenant. The same
-    /// key in two scopes names two jobs. The default, `None`, is the scope that all apps share.
+    /// Returns the owner with which a verified user shares its jobs and idempotency keys, such as its prefix or its tenant. The
+    /// default, `None`, is the user itself.
     ///
-    /// The scope is stored with the job, so an app whose scope changes no longer finds its earlier jobs.
-    fn key_scope(&self, _app: &AppId, _job: &str) -> Option<Text> {
-        None
-    }
-
-    /// Returns the entry of a permission table that applies to an app: its id, or a prefix such as `ci/*`. Apps with the same
-    /// principal share one part of the retained outcomes. The default is `None`.
-    fn principal(&self, _app: &AppId) -> Option<AppId> {
+    /// The owner is stored with the job, so a user whose owner changes no longer finds its earlier jobs. It must not be the id of
+    /// an unrelated app, which would share them too.
+    #[doc(alias("tenant", "key_scope"))]
+    fn owner(&self, _app: &AppId) -> Option<AppId> {
         None
     }
 
@@ -76,7 +76,8 @@ pub struct JobAccess<'a> {
     pub name: &'a str,
     /// Its idempotency key.
     pub key: Option<&'a str>,
-    /// The app that started the job under this key. `None` if there is no such job, or it finished under 0.2.0.
+    /// The job's [owner](Rights::owner), or the app that started it if that was not verified. `None` if there is no such job, or
+    /// its store does not name one.
     pub owner: Option<&'a AppId>,
 }
 
@@ -94,14 +95,6 @@ impl<'a> JobAccess<'a> {
             key,
             owner,
         }
-    }
-
-    /// Returns whether `app` watches or controls a job whose owner is in its group. `group` names the apps that share their jobs.
-    pub fn is_shared_with(&self, app: &AppId, group: impl Fn(&AppId) -> Option<AppId>) -> bool {
-        let owner = self.owner.filter(|_| self.action != JobAction::Start);
-        owner
-            .and_then(&group)
-            .is_some_and(|it| group(app) == Some(it))
     }
 }
 
@@ -148,8 +141,7 @@ pub enum Wish<'a> {
     /// Inspect and control other callers' jobs of this name.
     #[doc(alias = "control")]
     Steer(&'a str),
-    /// Use a built-in that reaches beyond the user's own requests: `NApp.links`, `NApp.members` or `NApp.attempt`. An app that isolates
-    /// its users asks this in place of `Call` and `Run`.
+    /// Use a built-in that reaches beyond the user's own requests: `NApp.links` or `NApp.attempt`.
     BuiltIn(&'a str),
 }
 
@@ -168,9 +160,10 @@ impl fmt::Debug for dyn Rights {
 impl<'a> Wish<'a> {
     /// Returns the action of a request; `None` if the protocol allows it to every app, or its handler checks
     /// permissions itself.
+    #[inline]
     pub fn of(kind: RequestKind, target: &'a str) -> Option<Self> {
         match kind {
-            RequestKind::Ability if OPEN.contains(&target) => None,
+            RequestKind::Ability if target.starts_with(BUILT_IN) && OPEN.contains(&target) => None,
             RequestKind::Ability => Some(Self::Call(target)),
             // It is asked for the job that is joined.
             RequestKind::Event
@@ -186,16 +179,26 @@ impl<'a> Wish<'a> {
     }
 }
 
-/// Decides for a node that isolates its users (specification, 20.2.2).
-pub(crate) fn allows_user(rights: Option<&dyn Rights>, user: &UserId, wish: Wish<'_>) -> bool {
-    let grants = |wish| rights.is_some_and(|rights| rights.allow(user.as_app_id(), wish));
+/// Returns whether a user may perform an action (specification, 20.2.2).
+#[inline]
+pub(crate) fn allows(config: &Config, user: &User, is_dialled: bool, wish: Wish<'_>) -> bool {
+    let (rights, is_local) = (config.permissions(), user.role == Role::Local);
+    if is_local && rights.is_none() {
+        return true;
+    }
+    let ruling = |wish| rights.map(|rights| rights.allow(user.subject(), wish));
+    let is_granted = |wish| ruling(wish) == Some(true);
     match wish {
-        Wish::Call(name) | Wish::Run(name) if name.starts_with("NApp.") => {
-            grants(Wish::BuiltIn(name))
+        Wish::Run("NApp.attempt") if is_dialled || (is_local && is_granted(wish)) => true,
+        Wish::Call(name) | Wish::Run(name)
+            if name.starts_with(BUILT_IN) && name != "NApp.members" =>
+        {
+            is_granted(Wish::BuiltIn(name))
         }
-        Wish::Call(_) | Wish::Run(_) => rights.is_none() || grants(wish),
+        Wish::Call(_) | Wish::Run(_) => ruling(wish).unwrap_or(true),
         // These carry the progress, signals and result of any user's request.
-        Wish::Hear(name) if is_of_request(name) => grants(wish) && grants(Wish::Steer("*")),
-        Wish::Hear(_) | Wish::Steer(_) | Wish::BuiltIn(_) => grants(wish),
+        Wish::Hear(name) if is_of_request(name) => is_granted(wish) && is_granted(Wish::Steer("*")),
+        Wish::Hear(_) => ruling(wish).unwrap_or_else(|| is_dialled || !config.has_policy()),
+        Wish::Steer(_) | Wish::BuiltIn(_) => is_granted(wish),
     }
 }

@@ -4,9 +4,9 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Instant;
 
-use nacp_proto::Text;
+use nacp_proto::{AppId, Text};
 
-use crate::UserId;
+use crate::{Role, User};
 
 /// What a policy adds to an admission, for [`Node::handle_admitted`](crate::Node::handle_admitted).
 #[derive(Debug, Clone, Default)]
@@ -18,15 +18,21 @@ pub struct Terms {
     pub expiry: Option<Instant>,
     /// What [`Node::policy_value`](crate::Node::policy_value) returns for the app's requests.
     pub value: Option<PolicyValue>,
-    /// Set by a node that isolates its users.
-    pub(crate) user: Option<UserId>,
+    /// Whether the policy has checked that the app id belongs to the principal, so that the node may address it.
+    pub is_id_verified: bool,
+    /// The role of an app without a principal.
+    #[doc(hidden)]
+    pub role: Role,
+    /// The owner with which the app shares its jobs and keys, such as the prefix whose credential it has shown.
+    #[doc(hidden)]
+    pub owner: Option<AppId>,
+    /// What the node makes of all this. `None` if the app has not been admitted.
+    pub(crate) user: Option<User>,
+    /// The user that the app's gateway has named.
+    pub(crate) sender: Option<Box<User>>,
 }
 
 impl Terms {
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.principal.is_none() && self.expiry.is_none() && self.value.is_none()
-    }
-
     pub(crate) fn has_expired(&self, now: Instant) -> bool {
         self.expiry.is_some_and(|expiry| expiry <= now)
     }

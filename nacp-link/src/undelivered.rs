@@ -1,14 +1,14 @@
 use thiserror::Error;
 
 macro_rules! reasons {
-    ($($(#[doc = $doc:literal])+ $variant:ident = $text:literal,)+) => {
+    ($($(#[doc = $doc:literal])+ $variant:ident = $text:literal $(: $remedy:literal)?,)+) => {
         /// Why a send or a call ended without reaching the other side.
         ///
         /// An undelivered message may still be handled, if it was already in transit.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Error)]
         #[non_exhaustive]
         pub enum Undelivered {
-            $($(#[doc = $doc])+ #[error($text)] $variant,)+
+            $($(#[doc = $doc])+ #[error("{}", concat!($text $(, ": ", $remedy)?))] $variant,)+
         }
 
         impl Undelivered {
@@ -54,6 +54,8 @@ reasons! {
     UserChanged = "user-changed",
     /// As [`PeerGone`](Self::PeerGone), where an app behind a gateway has refused this one until their link was dropped.
     Unauthorized = "unauthorized",
+    /// Its app was admitted with a principal, under an id that any user could take.
+    UnverifiedId = "unverified-id": "any user could take this id: give the app a random one or one under its principal's name, such as `ann/phone`, or check it in the policy and add `verified_id()`",
 }
 
 /// Why a send was not queued. Its token never settles.

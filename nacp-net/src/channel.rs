@@ -17,8 +17,7 @@ pub struct Channel {
     headers: HttpHeaders,
     validity: Validity,
     pub(crate) is_private: bool,
-    /// Set for loopback and in-memory connections.
-    pub(crate) is_trusted: bool,
+    pub(crate) is_local: bool,
 }
 
 /// The peer's transport-level credentials.
@@ -59,7 +58,7 @@ impl Channel {
             headers: HttpHeaders::default(),
             validity: Validity::default(),
             is_private: false,
-            is_trusted: false,
+            is_local: false,
         }
     }
 
@@ -98,9 +97,17 @@ impl Channel {
         self.is_private
     }
 
-    /// Returns whether the transport has authenticated the peer, as by a certificate or a Unix user. Encryption alone does not.
-    pub const fn is_proven(&self) -> bool {
-        self.is_trusted || !self.proof.certificate.is_empty() || self.proof.user.is_some()
+    /// Returns whether the peer is known to be on this machine: on loopback, on a Unix socket or in memory.
+    pub const fn is_local(&self) -> bool {
+        self.is_local
+    }
+
+    /// Marks the peer as on this machine, such as a child process. An app without a policy lets it do everything, and takes any
+    /// other peer that connects for a stranger.
+    #[must_use]
+    pub const fn local(mut self) -> Self {
+        self.is_local = true;
+        self
     }
 
     /// Marks the connection as safe from eavesdropping. Credentials are sent only on such connections, unless
@@ -151,7 +158,7 @@ impl From<Connection> for Channel {
             headers: HttpHeaders::default(),
             validity: Validity::default(),
             is_private: is_loopback,
-            is_trusted: is_loopback,
+            is_local: is_loopback,
             connection,
         }
     }

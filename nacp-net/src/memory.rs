@@ -71,7 +71,7 @@ impl MemoryTransport {
 fn channel(stream: PipeEnd) -> Channel {
     let channel = Channel::from_io(stream, &Options::default());
     let mut channel = channel.remote("memory").private();
-    channel.is_trusted = true;
+    channel.is_local = true;
     channel
 }
 

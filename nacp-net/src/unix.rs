@@ -38,7 +38,7 @@ fn channel(stream: UnixStream, path: &str, options: &Options) -> Channel {
         ..Proof::default()
     };
     let channel = Channel::from_io(stream, options).remote(format!("unix:{path}"));
-    channel.proof(proof)
+    channel.proof(proof).local()
 }
 
 pub(crate) async fn listen(

@@ -152,7 +152,7 @@ impl Channel {
         if let Some(client) = client {
             self.remote = Some(client.to_string());
             // It is the proxy that is on loopback, not the client.
-            self.is_trusted = false;
+            self.is_local = false;
         }
         self
     }

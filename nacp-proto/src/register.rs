@@ -120,7 +120,7 @@ impl Native {
 
 /// The information that each side sends during registration.
 ///
-/// A value of the wrong type under one of the last four keys counts as absent, as does a tag that is too long.
+/// A value of the wrong type under any key after `native` counts as absent, as does a tag that is too long.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct PeerInfo {
@@ -138,6 +138,10 @@ pub struct PeerInfo {
     pub deflate: bool,
     /// In a response: its own id for the dialler's last link, if it has dropped that to free memory (specification, section 11).
     pub evicted: Option<LinkId>,
+    /// Whether its id was generated for this process, and so may never return (specification, 20.2.5).
+    pub is_generated: bool,
+    /// Whether a gateway should tell it the user of each sender (specification, 20.4).
+    pub reads_senders: bool,
 }
 
 /// The content of a `register`.
@@ -214,16 +218,18 @@ impl PeerInfo {
             .ok_or(PeerInfoError)
     }
 
-    /// Encodes the response to an introduction: declarations and extension fields (specification,
-    /// section 9).
+    /// Encodes the response to an introduction: declarations, extension fields, the user tag and `is_generated`
+    /// (specification, section 9).
     pub fn to_introduction(&self) -> Payload {
         let mut out = BytesMut::new();
         let native = self.native.map_or(0, |_| keys::NATIVE_KEYS);
-        out.put_u8(write::MAP | (2 + native));
+        let optional = u8::from(self.user_tag.is_some()) + u8::from(self.is_generated);
+        out.put_u8(write::MAP | (2 + native + optional));
         write_entries(&mut out, &self.decl, Told::InBrief);
         if let Some(native) = &self.native {
             write_native(&mut out, native);
         }
+        keys::write_identity(&mut out, self);
         Payload::from_scanned(out.freeze())
     }
 
@@ -233,8 +239,8 @@ impl PeerInfo {
     ///
     /// As [`from_payload`](Self::from_payload).
     pub fn from_introduction(payload: &Payload) -> Result<Self, PeerInfoError> {
-        let native = Keys::read(payload).and_then(|keys| keys.native());
+        let keys = Keys::read(payload).ok_or(PeerInfoError)?;
         let decl = keys::decl_of(payload).ok_or(PeerInfoError)?;
-        Ok(Self::new(false, decl, native.ok_or(PeerInfoError)?))
+        keys.introduction(decl).ok_or(PeerInfoError)
     }
 }

@@ -145,9 +145,6 @@ impl Driver {
     ) -> Arc<Self> {
         endpoint.node_mut().enable_fast_path();
         endpoint.report_starts();
-        if options.policy.as_ref().is_some_and(|it| it.sets_terms()) {
-            endpoint.node_mut().enable_terms();
-        }
         let (notices, pending_notices) = Notices::new();
         let (remotes, mut table) = (Arc::default(), Handlers::new());
         registration::register(

@@ -4,10 +4,8 @@ pub(crate) mod admission;
 pub(crate) mod builtin;
 pub(crate) mod rights;
 
-use std::any::TypeId;
-
 use async_trait::async_trait;
-use nacp_link::{Authorize, Verdict as Decision};
+use nacp_link::Authorize;
 use nacp_net::{HttpHeaders, Proof};
 use nacp_proto::{AppId, Decl, Payload};
 
@@ -20,20 +18,13 @@ use admission::Admission;
 /// Without a policy, every app is admitted. If the policy panics or times out, the app is asked to
 /// retry later.
 ///
-/// A policy is also asked each time a native app comes online through a gateway, where there is no credential. If this app has
-/// addressed that one first, a refusal leaves it admitted, unless its link has a principal, a value or a user.
+/// A policy is also asked each time an app comes online through a gateway, where there is no credential. If this app has
+/// addressed that one first and has never admitted it, a refusal leaves it able to respond, and no more.
 #[doc(alias("authenticator", "authentication"))]
 #[async_trait]
 pub trait RegisterPolicy: Send + Sync + 'static {
     /// Decides whether to admit an app, and on which terms. The future is dropped after 10 s.
     async fn decide(&self, applicant: &Applicant) -> Admission;
-
-    /// Returns `false` if no admission has a principal, an expiry or a value. The policy is then not asked about an app behind a
-    /// gateway that this app has addressed first, since its answer would change nothing.
-    #[doc(hidden)]
-    fn sets_terms(&self) -> bool {
-        true
-    }
 }
 
 /// An authentication request: the claims and credentials of a registering app.
@@ -51,6 +42,8 @@ pub struct Applicant {
     pub auth: Option<Payload>,
     /// The remote address, if known. For an app behind a gateway, this is the gateway's address.
     pub remote: Option<String>,
+    /// Whether it is on this machine or in memory, and no reverse proxy has forwarded it. `false` for an app behind a gateway.
+    pub is_local: bool,
     /// The identity verified by the transport. Empty for an app behind a gateway.
     pub proof: Proof,
     /// The headers of its WebSocket handshake. Empty on other transports and for an app behind a gateway.
@@ -83,6 +76,7 @@ impl Applicant {
             (identity.proof, identity.headers)
         };
         Self {
+            is_local: identity.is_local && authorize.gateway.is_none(),
             proof,
             headers,
             app: authorize.app,
@@ -100,13 +94,9 @@ impl Applicant {
 impl<F, R> RegisterPolicy for F
 where
     F: Fn(&Applicant) -> R + Send + Sync + 'static,
-    R: Into<Admission> + 'static,
+    R: Into<Admission>,
 {
     async fn decide(&self, applicant: &Applicant) -> Admission {
         self(applicant).into()
-    }
-
-    fn sets_terms(&self) -> bool {
-        TypeId::of::<R>() != TypeId::of::<Decision>()
     }
 }

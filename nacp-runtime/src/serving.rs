@@ -59,7 +59,7 @@ impl Serving {
         match &run.owner {
             Owner::Node(request) => {
                 if self.remove_request(request) {
-                    endpoint.node_mut().respond(now, request, answer, None);
+                    endpoint.respond_to_call(now, request, answer, None);
                 }
             }
             Owner::Worker(job) => {

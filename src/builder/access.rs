@@ -14,9 +14,11 @@ use crate::connect::auth_supplier;
 
 /// # Authentication and authorization
 impl Builder {
-    /// Sets the policy that authenticates registering apps. Without one, every app is admitted and
-    /// listeners are restricted to loopback; see [`admit_everybody`](Self::admit_everybody).
-    #[doc(alias = "authentication")]
+    /// Sets the policy that authenticates registering apps, and so names each one's [user](crate::auth::UserId). A user may call
+    /// every handler, and has its own jobs and idempotency keys. Anything more needs [`rights`](Self::rights).
+    ///
+    /// Without a policy, only apps on this machine are served. They are one user, which may do everything.
+    #[doc(alias("authentication", "isolate_users", "tenant"))]
     pub fn policy(mut self, policy: impl RegisterPolicy) -> Self {
         self.options.policy = Some(Arc::new(policy));
         self
@@ -25,7 +27,7 @@ impl Builder {
     /// Sets an async function as the [policy](Self::policy). Its [`Admission`] can have a principal, an expiry, and a value for
     /// handlers. If it panics or takes over 10 s, the app is asked to retry later.
     ///
-    /// It is also asked each time a native app comes online through a gateway, where there is no credential.
+    /// It is also asked each time an app comes online through a gateway, where there is no credential.
     ///
     /// ```
     /// use std::time::Duration;
@@ -43,7 +45,6 @@ impl Builder {
     ///         Some((user, left)) => Admission::admit().principal(&user.0).expires_in(left).value(user),
     ///         None => Admission::logged_out(),
     ///     })
-    ///     .isolate_users()
     ///     .ability("whoami", async |ctx: AbilityContext, (): ()| {
     ///         Ok::<_, HandlerError>(ctx.extension::<User>().map(|user| user.0))
     ///     });
@@ -56,28 +57,16 @@ impl Builder {
         self.policy(AsyncPolicy(policy))
     }
 
-    /// Makes jobs, streams, watches and idempotency keys belong to their [user](crate::auth::UserId), whichever app id it has.
-    ///
-    /// The user is the admission's [principal](Admission::principal). Without one it is the app id, which the policy must then verify.
-    /// Users may call every handler, unless [`rights`](Self::rights) restrict that, and they see and control only their own jobs. Bus
-    /// events, offers, a hub's attempts and `NApp.links` need an explicit right. Rights name the principal `ann` as `user:ann`.
-    ///
-    /// [`start`](Self::start) fails without a policy, on a hub or a gateway, and if the rights let every user control all jobs.
-    #[doc(alias("tenant", "multi_user"))]
-    pub const fn isolate_users(mut self) -> Self {
-        self.isolates_users = true;
-        self
-    }
-
-    /// Sets the permissions of admitted apps, as [`Grants`](crate::auth::Grants) or a function. By
-    /// default everything is allowed. A check that panics denies the action.
+    /// Sets the permissions of admitted apps, as [`Grants`](crate::auth::Grants) or a function. They replace the defaults, so they must
+    /// also allow calling and running. A check that panics denies the action.
     #[doc(alias("authorization", "permissions"))]
     pub fn rights(self, rights: impl Rights + 'static) -> Self {
         let rights: Arc<dyn Rights> = Arc::new(nacp_runtime::deny_on_panic(rights));
         self.config(|config| config.rights(Some(rights)))
     }
 
-    /// Allows non-loopback listeners and axum routes without authentication. Any client can then claim any app id.
+    /// Serves clients anywhere without authentication. Each is a [stranger](Admission::stranger), also on this machine, and can claim any
+    /// app id.
     #[doc(alias = "insecure")]
     pub const fn admit_everybody(mut self) -> Self {
         self.options.exposure.admits_everybody = true;

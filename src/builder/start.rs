@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node};
-use nacp_proto::{AppId, AppIdError, Entry, PayloadError};
+use nacp_proto::{AppId, AppIdError, PayloadError};
 use nacp_runtime::{Driver, ReservedId, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use thiserror::Error;
@@ -63,24 +63,12 @@ pub enum StartError {
     /// The job store could not be read.
     #[error("cannot load the stored jobs: {0}")]
     Jobs(StorageError),
-    /// A hub would listen beyond loopback, and any admitted app could work on its jobs.
-    #[error(
-        "refusing to run a hub on `{address}` while any app may work on its jobs: grant `Allowed::offer` to the workers, or bind to loopback"
-    )]
-    #[non_exhaustive]
-    OpenHub {
-        /// The listen address.
-        address: String,
-    },
     /// A schedule of the hub is invalid.
     #[error(transparent)]
     Schedule(#[from] ScheduleError),
     /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
-    /// [`Builder::isolate_users`] cannot hold with the other settings.
-    #[error("cannot isolate users: {0}")]
-    Isolation(nacp_jobs::IsolationError),
 }
 
 /// # Starting
@@ -128,22 +116,8 @@ impl Builder {
         let loaded = load(self.storage.as_ref(), self.hub.as_ref(), &owner).await;
         let loaded = loaded.map_err(StartError::Jobs)?;
         let listeners = bind(&*options.transport, self.listens).await?;
-        let exposure = &mut options.exposure;
-        exposure.is_open_hub = is_open_hub(&node, &self.hub_jobs);
-        exposure.separates_users = self.isolates_users || node.config().permissions().is_some();
         check_listeners(&options, &listeners)?;
-        if options.policy.is_some()
-            && !options.exposure.separates_users
-            && self.hub.is_none()
-            && !node.is_gateway()
-        {
-            tracing::warn!(target: "nacp::builder", app = %owner, "every admitted app can list, read and abort the others' jobs: set `isolate_users` or `rights`");
-        }
-        let mut endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
-        if self.isolates_users {
-            let isolated = endpoint.isolate_users(self.hub.is_some());
-            isolated.map_err(StartError::Isolation)?;
-        }
+        let endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
 
         #[cfg(feature = "ws")]
         if !self.trusted_proxies.is_empty() {
@@ -176,7 +150,7 @@ fn reserve_name(
         return Ok((config, None));
     }
     let name = ReservedId::new(&kind, folder).map_err(|why| StartError::Name { kind, why })?;
-    Ok((config.rename(name.app.clone()), Some(name)))
+    Ok((config.generated(name.app.clone()), Some(name)))
 }
 
 /// Gives the link's options and the driver's what each implies for the other.
@@ -190,6 +164,8 @@ fn complete(
     let exposure = &mut options.exposure;
     if has_policy {
         config = config.admittance(Admittance::Ask);
+    } else if exposure.admits_everybody {
+        config = config.admittance(Admittance::Strangers);
     }
     let sockets = std::mem::take(&mut exposure.sockets).unix_world_accessible(has_policy);
     exposure.sockets = sockets.options(|it| following(it, &config, max_message_bytes));
@@ -197,15 +173,6 @@ fn complete(
         options.transport = Arc::new(exposure.sockets.clone());
     }
     config
-}
-
-/// Returns whether any admitted app could work on one of a hub's jobs.
-fn is_open_hub(node: &Node, jobs: &[Entry]) -> bool {
-    let permissions = node.config().permissions();
-    let is_open = |job: &Entry| {
-        permissions.is_none_or(|it| it.allow_offer(node.app_id(), &job.name).is_none())
-    };
-    jobs.iter().any(is_open)
 }
 
 fn check_listeners(
@@ -217,7 +184,6 @@ fn check_listeners(
         Some(address) if options.policy.is_none() && !exposure.admits_everybody => {
             Err(StartError::Open { address })
         }
-        Some(address) if exposure.is_open_hub => Err(StartError::OpenHub { address }),
         _ => Ok(()),
     }
 }

@@ -149,7 +149,7 @@ async fn serve() -> Result<(), Box<dyn std::error::Error>> {
     let app = NApp::builder("victim").listen("127.0.0.1:0");
     let app = match std::env::var("NACP_DOOR")?.as_str() {
         "Closed" => app.policy(admits),
-        "Users" => app.isolate_users().policy_with(async |it: Applicant| {
+        "Users" => app.policy_with(async |it: Applicant| {
             let user = it.app.as_str().split('-').next().unwrap_or_default();
             Admission::from(admits(&it)).principal(user)
         }),

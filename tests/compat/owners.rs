@@ -35,7 +35,7 @@ impl Mode {
             Self::Open => builder,
             Self::Policy => builder.policy_with(admit),
             Self::Private => builder.policy_with(admit).rights(grants),
-            Self::Isolated => builder.policy_with(admit).isolate_users(),
+            Self::Isolated => builder.policy_with(admit),
         })
     }
 }

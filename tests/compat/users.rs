@@ -37,7 +37,7 @@ async fn join(worker: &NApp, caller: &str) -> Result<Result<String, RequestError
 }
 
 async fn each_user_finds_only_its_own_job(store: &Path) -> Result<()> {
-    let builder = NApp::builder("worker").policy_with(admit).isolate_users();
+    let builder = NApp::builder("worker").policy_with(admit);
     let builder = builder.jobs(JobStore::open(store)?).job("render", render);
     let worker = builder.listen("127.0.0.1:0").start().await?;
     assert_eq!(join(&worker, "ann/phone").await??, "10 frames of user:ann");

@@ -54,7 +54,7 @@ const POLICIES: [fn(Builder) -> Builder; 3] = [
 async fn each_sets_a_principal_and_a_value() -> Outcome {
     for policy in POLICIES {
         let net = Net::Memory(MemoryTransport::new());
-        let server = policy(net.server("a")).isolate_users();
+        let server = policy(net.server("a"));
         let server = server.ability("whoami", whoami).start().await?;
         let client = net.node("b").start().await?;
         client.connect(target(&server)).await?;

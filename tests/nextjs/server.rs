@@ -90,7 +90,7 @@ async fn serve(origin: String) -> anyhow::Result<()> {
     let opens = service.opens.clone();
     let opens = async move || opens.load(Ordering::Relaxed).to_string();
     let app = NApp::builder("notes").handlers(service.into_handlers());
-    let app = app.policy_with(admit).isolate_users().origins([origin]);
+    let app = app.policy_with(admit).origins([origin]);
     let app = app.start().await?;
     let router = Router::new()
         .route("/nacp", nacp::axum::route(&app)?)

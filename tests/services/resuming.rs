@@ -333,7 +333,7 @@ async fn it_never_continues_as_another_user() {
         let admit = async |it: Applicant| {
             Admission::admit().principal(it.auth.unwrap().decode::<String>().unwrap())
         };
-        let server = server(&site, "server").policy_with(admit).isolate_users();
+        let server = server(&site, "server").policy_with(admit);
         server.start().await.unwrap()
     };
     let (server, (cookie, current)) = (serve().await, watch::channel("ann"));

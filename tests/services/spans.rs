@@ -62,7 +62,7 @@ async fn start() -> (NApp, NApp, mpsc::UnboundedReceiver<Fields>) {
     };
     let server = NApp::builder("shop").listen("127.0.0.1:0").wrap(traced);
     let server = server.handlers(Store::default().into_handlers());
-    let server = server.ability("is_inside", is_inside).isolate_users();
+    let server = server.ability("is_inside", is_inside);
     let server = server.policy_with(async |_| Admission::admit().principal("ann"));
     let server = server.start().await.unwrap();
     let client = NApp::builder("tab").start().await.unwrap();

@@ -216,12 +216,7 @@ async fn a_job_fails_over_to_a_new_replica_only_as_its_own_user() {
         server.terminate().await;
         let job = tokio::spawn(page.app.run_any("whoami", &()).into_future());
         page.log_in(user);
-        let _replica = site
-            .shared_server("replica")
-            .isolate_users()
-            .start()
-            .await
-            .unwrap();
+        let _replica = site.shared_server("replica").start().await.unwrap();
         page.app.connect("replica@replica").await.unwrap();
         assert_eq!(job.await.unwrap(), expected);
     }

@@ -116,7 +116,7 @@ impl Site {
     }
 
     fn server(&self) -> Builder {
-        self.shared_server("server").isolate_users()
+        self.shared_server("server")
     }
 
     async fn gateway(&self) -> NApp {

@@ -185,7 +185,7 @@ async fn isolation_is_refused_where_it_cannot_hold() {
     let (site, folder) = (Site::default(), tempfile::tempdir().unwrap());
     let store = JobStore::open(folder.path().join("hub")).unwrap();
     for (builder, expected) in [
-        (site.app("server").isolate_users(), IsolationError::NoPolicy),
+        (site.app("server"), IsolationError::NoPolicy),
         (
             site.server().hub(store, HubConfig::default()),
             IsolationError::Hub,
@@ -210,7 +210,7 @@ async fn a_policy_without_rights_or_isolation_warns_once_and_shares_the_jobs() {
     let site = Site::default();
     for quiet in [
         site.app("a"),
-        site.shared_server("b").isolate_users(),
+        site.shared_server("b"),
         site.shared_server("c").rights(Grants::default()),
     ] {
         quiet.start().await.unwrap();

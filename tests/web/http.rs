@@ -52,7 +52,7 @@ impl Site {
     async fn start(configure: impl FnOnce(Builder) -> Builder) -> Self {
         let store = Store::default();
         let builder = NApp::builder("shop").handlers(store.clone().into_handlers());
-        let builder = builder.policy_with(policy).isolate_users();
+        let builder = builder.policy_with(policy);
         Self::serve(configure(builder), store).await
     }
 

@@ -74,7 +74,7 @@ async fn a_large_call_works_and_the_policy_sees_the_host_and_all_cookies() -> Ou
     };
     let echo = async |text: String| Ok::<_, HandlerError>(text);
     let app = NApp::builder("chat").ability("echo", echo);
-    let app = app.policy_with(policy).isolate_users().start().await?;
+    let app = app.policy_with(policy).start().await?;
     let address = serve(&app, |it| it).await;
 
     // A proxy that turns the page's upgrade into an extended CONNECT. Browsers send each cookie as its own field there.

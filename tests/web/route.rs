@@ -58,7 +58,7 @@ async fn an_app_needs_a_policy_and_isolation_or_rights_unless_it_admits_everybod
         (|it| it, Some(RouteError::NoPolicy)),
         (rights, Some(RouteError::NoPolicy)),
         (policy, Some(RouteError::NoIsolation)),
-        (|it| policy(it).isolate_users(), None),
+        (|it| policy(it), None),
         (|it| rights(policy(it)), None),
         (Builder::admit_everybody, None),
     ];
@@ -135,7 +135,7 @@ async fn the_policy_sees_the_request_and_the_address_of_the_client() -> Outcome 
             seen.send(applicant).unwrap();
             std::future::ready(Admission::admit().principal("ann"))
         };
-        let app = NApp::builder("chat").policy_with(policy).isolate_users();
+        let app = NApp::builder("chat").policy_with(policy);
         // The route keeps the app alive.
         let app = app.trusted_proxies([trusted.parse()?]).start().await?;
         let address = serve(&app, wrap).await;

@@ -113,7 +113,6 @@ impl Site {
             .transport(network.clone())
             .handlers(store.clone().into_handlers())
             .policy_with(admit)
-            .isolate_users()
             .rights(grants.clone())
             .listen(ADDRESS);
         let server = server.start().await?;

@@ -32,7 +32,6 @@ async fn main() -> anyhow::Result<()> {
     let app = NApp::builder("chat")
         .handlers(Service(database.clone()).into_handlers())
         .policy_with(move |applicant| login::admit(sessions.clone(), applicant))
-        .isolate_users()
         .trusted_proxies(["127.0.0.1".parse()?])
         .reconnect_grace(GRACE)
         .max_message_bytes(64 << 10)

@@ -139,7 +139,7 @@ pub(crate) async fn run(
     }
     if args.isolate_users {
         let users = Allowed::default().call("*").run("*").hear("clock:tick");
-        builder = builder.isolate_users().rights(Grants::new(users));
+        builder = builder.rights(Grants::new(users));
     }
     #[cfg(not(feature = "server"))]
     if args.store.is_some() {

@@ -8,7 +8,6 @@ use nacp::auth::{
     Admission, Applicant, Certificates, Decision, JobAccess, JobAction, RegisterPolicy, Rights,
     Secrets, Users, Wish,
 };
-use nacp::proto::Text;
 
 use super::apps::Apps;
 use super::config::Config;
@@ -77,10 +76,6 @@ impl RegisterPolicy for Access {
         }
         Admission::refuse()
     }
-
-    fn sets_terms(&self) -> bool {
-        false
-    }
 }
 
 impl Rights for Access {
@@ -112,15 +107,7 @@ impl Rights for Access {
             && apps.grants(app, |entry| &entry.control, access.name);
         let watches = access.action == JobAction::Watch
             && apps.grants(app, |entry| &entry.watch, access.name);
-        let shares = || access.is_shared_with(app, |app| apps.co_owners(app));
-        (controls || watches || shares()).then_some(true)
-    }
-
-    fn key_scope(&self, app: &AppId, _: &str) -> Option<Text> {
-        let apps = &self.rules().apps;
-        let owner = || apps.co_owners(app).unwrap_or_else(|| app.clone());
-        let is_private = apps.setting(app, |entry| &entry.private_keys) == Some(&true);
-        is_private.then(|| owner().as_str().into())
+        (controls || watches).then_some(true)
     }
 
     fn max_priority(&self, app: &AppId, _: &str) -> Option<i32> {
@@ -128,12 +115,7 @@ impl Rights for Access {
         apps.setting(app, |entry| &entry.max_priority).copied()
     }
 
-    fn principal(&self, app: &AppId) -> Option<AppId> {
-        let rules = self.rules();
-        if rules.everybody && !rules.apps.requires_credential(app) {
-            // No app can have this id, and so none that has a credential shares with the others.
-            return AppId::new("everybody/*").ok();
-        }
-        app.lookup(|entry| rules.apps.named.contains_key(entry).then(|| entry.clone()))
+    fn owner(&self, app: &AppId) -> Option<AppId> {
+        self.rules().apps.co_owners(app)
     }
 }

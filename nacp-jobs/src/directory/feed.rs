@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, Members, RunningId, Seen, Wish};
+use nacp_link::{Answer, Members, RunningId, Seen, User, Wish};
 use nacp_proto::{AppId, Decl};
 
 use crate::io::{Alarm, Io, Timer};
@@ -35,7 +35,7 @@ impl Feed {
     }
 
     pub(crate) fn handle_change(&mut self, io: &mut Io, app: &AppId) {
-        self.log.changed(app, io.node.member(app).is_some());
+        self.log.changed(app, is_listed(io, app));
         if !self.waiting.is_empty() && !self.alarm.is_set() {
             io.set(&mut self.alarm, Timer::Feed, Some(io.after(BATCH_DELAY)));
         }
@@ -78,7 +78,15 @@ impl Feed {
     /// Lists every member again, under the current permissions.
     pub(crate) fn revise_rights(&mut self, io: &mut Io) {
         for (app, is_online) in self.log.since(Seen::default(), usize::MAX).lines {
-            self.log.changed(&app, is_online);
+            self.log.changed(&app, is_online && is_listed(io, &app));
+        }
+        for app in io
+            .node
+            .online()
+            .map(|(app, _)| app)
+            .filter(|app| is_listed(io, app))
+        {
+            self.log.changed(app, true);
         }
         self.handle_due(io);
     }
@@ -99,9 +107,18 @@ impl Feed {
     }
 }
 
+/// A random id keeps a principal's messages from another user only while it is unknown (specification, 20.2.9).
+fn is_listed(io: &Io, app: &AppId) -> bool {
+    io.node.member(app).is_some_and(|decl| {
+        let mut entries = decl.events.iter().chain(&decl.abilities);
+        !io.node.member_user(app).is_some_and(User::has_principal)
+            || entries.any(|entry| io.node.may_offer(app, &entry.name))
+    })
+}
+
 fn permitted(io: &mut Io, app: &AppId, mut decl: Decl) -> Decl {
     for entries in [&mut decl.events, &mut decl.abilities] {
-        entries.retain(|entry| io.may_offer(app, &entry.name, false));
+        entries.retain(|entry| io.may_offer(app, &entry.name));
     }
     decl
 }

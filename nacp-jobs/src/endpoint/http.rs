@@ -9,7 +9,6 @@ use super::Endpoint;
 use crate::failure::Failure;
 use crate::http::{Action, Errand, Plan, Problem, Reply, StoredFailure, Verb};
 use crate::ids::{JobKey, is_key};
-use crate::owner::access;
 
 impl Endpoint {
     /// Decides how to serve the request of an admitted visitor. `is_call`: the app has an ability of that name.
@@ -103,17 +102,12 @@ impl Endpoint {
         if !is_key(&key) {
             return Err(Problem::malformed("a key has 1 to 256 bytes"));
         }
-        let key = access::scoped(&self.io, app, name.clone(), key);
         // Each request has a new id, so nobody could find the job again.
-        if key
-            .scope
-            .as_ref()
-            .is_some_and(|it| it.contains(app.as_str()))
-        {
-            let detail = "a key needs a user who can return: the server must name a principal, and isolate its users";
+        if self.io.node.is_transient_owner(app) {
+            let detail = "a key needs a user who can return: the server must name a principal";
             return Err(Problem::new(403, "forbidden", detail));
         }
-        Ok(key)
+        Ok(self.worker.resolve(&self.io, app, name.clone(), key))
     }
 }
 

@@ -104,7 +104,10 @@ impl Endpoint {
     }
 
     fn serve_lease(&mut self, request: &Requested) -> Result<Payload, Answer> {
-        self.check_may_run(request, wire::ATTEMPT)?;
+        if let Err(refusal) = self.check_may_run(request, wire::ATTEMPT) {
+            self.worker.log_refused_hub(&self.io, &request.from);
+            return Err(refusal);
+        }
         let mut leased =
             self.worker
                 .handle_lease(&mut self.io, &request.from, decode(&request.payload)?);

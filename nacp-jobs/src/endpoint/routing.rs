@@ -176,21 +176,21 @@ impl Endpoint {
         }
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "all other events are the driver's"
-    )]
     fn route(&mut self, now: Instant, event: Event) {
         if self.route_to_streams(now, &event) {
             return;
         }
         self.touch(now);
-        if self.refuse_without_user(&event)
-            || self
-                .hub
-                .as_mut()
-                .is_some_and(|hub| hub.intercept(&mut self.io, &event))
-        {
+        self.route_as_sender(event);
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "all other events are the driver's"
+    )]
+    pub(super) fn route_to_machines(&mut self, event: Event) {
+        let hub = self.hub.as_mut();
+        if hub.is_some_and(|hub| hub.intercept(&mut self.io, &event)) {
             return;
         }
         match event {

@@ -10,9 +10,9 @@ use super::rights::may_wait;
 use crate::failure;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer};
-use crate::owner::access;
 use crate::owner::controls::{Controls, PendingControl};
 use crate::owner::readers::{Conclusion, Readers};
+use crate::owner::{access, scope};
 use crate::wire::{Control, Status};
 
 #[derive(Debug, Default)]
@@ -31,9 +31,8 @@ impl Callers {
         id: JobId,
     ) -> bool {
         ledger.record(id).is_some_and(|record| {
-            let is_attached =
-                record.from == *app || self.readers.of(id).any(|(_, reader)| reader.from == *app);
-            access::allows(io, app, record.access(action), is_attached)
+            let is_attached = self.readers.of(id).any(|(_, reader)| reader.from == *app);
+            access::allows(io, app, action, record.subject(), is_attached)
         })
     }
 
@@ -49,9 +48,10 @@ impl Callers {
     ) -> bool {
         self.allows(io, ledger, app, action, id)
             || key.zip(ledger.job(id)).is_some_and(|(key, job)| {
-                let key = access::scoped(io, app, job.record.name.clone(), key.into());
-                key == job.record.job_key()
-                    && access::allows_by_key(io, app, action, &key, Some(&job.record.from))
+                let record = &job.record;
+                record.key == key
+                    && scope::is_reached(io, app, record.scope.as_ref())
+                    && access::allows_by_key(io, app, action, &record.job_key(), Some(&record.from))
             })
     }
 

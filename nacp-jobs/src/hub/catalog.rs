@@ -25,7 +25,6 @@ use super::job::record::{Field, Record};
 use super::job::state::State;
 use crate::ids::{JobId, JobKey};
 use crate::io::{HubTimer, Io, Timer};
-use crate::owner::access;
 use crate::owner::index::KeyIndex;
 use crate::owner::pool::Pool;
 use crate::owner::set::JobSet;
@@ -53,9 +52,8 @@ pub(super) struct Job {
     pub(super) is_abort_committed: bool,
     state: State,
     deadline: Option<u64>,
-    /// The bytes counted against a limit, and whose share an outcome uses.
+    /// The bytes counted against a limit.
     bytes: u64,
-    share: Option<Box<AppId>>,
     place: u32,
 }
 
@@ -68,7 +66,6 @@ impl Job {
             state: State::restored(&record),
             deadline: None,
             bytes: 0,
-            share: None,
             place: 0,
             record,
         })
@@ -332,17 +329,17 @@ impl Catalog {
     }
 
     /// Adds a job that is newer than all others.
-    pub(super) fn insert(&mut self, io: &Io, id: JobId, job: Box<Job>, deadline: Option<u64>) {
+    pub(super) fn insert(&mut self, id: JobId, job: Box<Job>, deadline: Option<u64>) {
         self.by_id.insert(&job.record.id, id);
         self.dates.insert(id, job.record.since);
         let state = job.state;
         self.jobs.insert(id, job);
-        self.shift(io, id, None, Some((state, deadline)));
+        self.shift(id, None, Some((state, deadline)));
     }
 
-    pub(super) fn remove(&mut self, io: &Io, id: JobId, departure: Departure) -> Option<Box<Job>> {
+    pub(super) fn remove(&mut self, id: JobId, departure: Departure) -> Option<Box<Job>> {
         self.leave(id, &[], departure);
-        self.shift(io, id, Some(self.get(id)?.stage()), None);
+        self.shift(id, Some(self.get(id)?.stage()), None);
         let job = self.jobs.remove(&id)?;
         self.dates.remove(id, job.record.since);
         self.by_key.remove(&job.record.job_key(), id);
@@ -351,35 +348,24 @@ impl Catalog {
     }
 
     /// Moves a job to a state, which ends at `deadline` at the latest.
-    pub(super) fn set_state(&mut self, io: &Io, id: JobId, state: State, deadline: Option<u64>) {
-        self.shift(
-            io,
-            id,
-            self.get(id).map(Job::stage),
-            Some((state, deadline)),
-        );
+    pub(super) fn set_state(&mut self, id: JobId, state: State, deadline: Option<u64>) {
+        self.shift(id, self.get(id).map(Job::stage), Some((state, deadline)));
     }
 
     /// Changes a part of a record by which the job is indexed.
-    pub(super) fn reindex(&mut self, io: &Io, id: JobId, change: impl FnOnce(&mut Record)) {
+    pub(super) fn reindex(&mut self, id: JobId, change: impl FnOnce(&mut Record)) {
         let Some((state, deadline)) = self.get(id).map(|job| (job.state, job.deadline)) else {
             return;
         };
-        self.shift(io, id, Some(state.stage()), None);
+        self.shift(id, Some(state.stage()), None);
         if let Some(record) = self.record_mut(id) {
             change(record);
         }
-        self.shift(io, id, None, Some((state, deadline)));
+        self.shift(id, None, Some((state, deadline)));
     }
 
     /// Updates the indexes that depend on a job's state. `None` is outside the catalog.
-    fn shift(
-        &mut self,
-        io: &Io,
-        id: JobId,
-        from: Option<JobStage>,
-        to: Option<(State, Option<u64>)>,
-    ) {
+    fn shift(&mut self, id: JobId, from: Option<JobStage>, to: Option<(State, Option<u64>)>) {
         self.unarchive(id);
         let Some(job) = self.jobs.get_mut(&id) else {
             return;
@@ -387,7 +373,7 @@ impl Catalog {
         job.start(id).map(|start| self.starts.remove(&start));
         if from.is_some_and(JobStage::is_finished) {
             self.outcomes
-                .remove(job.share.as_deref(), job.age(id), job.bytes);
+                .remove(job.record.scope.as_ref(), job.age(id), job.bytes);
             self.recent.remove(&job.age(id));
         } else {
             self.deadlines.remove(&job.age(id));
@@ -418,15 +404,12 @@ impl Catalog {
                 job.bytes = record.size(Field::Argument);
                 self.unfinished += 1;
                 self.unfinished_bytes += job.bytes;
-                self.by_caller
-                    .entry(record.from.clone())
-                    .or_default()
-                    .insert(id);
+                self.by_caller.entry(record.payer()).or_default().insert(id);
             }
             [true, false] => {
                 self.unfinished -= 1;
                 self.unfinished_bytes -= job.bytes;
-                let jobs = self.by_caller.entry(record.from.clone());
+                let jobs = self.by_caller.entry(record.payer());
                 jobs.and_replace_entry_with(|_, mut jobs| {
                     jobs.remove(id);
                     (!jobs.is_empty()).then_some(jobs)
@@ -436,9 +419,8 @@ impl Catalog {
         }
         if to.is_some_and(JobStage::is_finished) {
             job.bytes = record.bytes();
-            job.share = access::principal(io, &record.from).map(Box::new);
             self.outcomes
-                .insert(job.share.as_deref(), job.age(id), job.bytes);
+                .insert(record.scope.as_ref(), job.age(id), job.bytes);
             self.recent.insert(job.age(id));
         } else {
             self.deadlines.extend(job.deadline.map(|at| (at, id)));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::{HashMap, HashSet};
-use nacp_link::{Answer, Requested, RunningId, Undelivered};
+use nacp_link::{Answer, Caller, Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Headers, Payload, Signal, Text};
 
 use super::catalog::Unread;
@@ -60,6 +60,8 @@ pub(super) enum Task {
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) task: Task,
+    /// Its app's id may pass to another user while it waits.
+    pub(super) caller: Option<Box<Caller>>,
     pub(super) pinned: Vec<JobId>,
     /// The number of the fetch that it waits for.
     pub(super) fetch: u64,

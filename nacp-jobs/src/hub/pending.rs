@@ -102,6 +102,7 @@ impl Read {
 pub(super) struct PageReader {
     pub(super) operator: Operator,
     pub(super) app: AppId,
+    pub(super) is_outsider: bool,
     pub(super) page: ResultPage,
 }
 
@@ -111,6 +112,9 @@ impl PageReader {
         for job in &mut self.page.jobs {
             (job.argument, job.result) = (values.next().flatten(), values.next().flatten());
             job.why.take_if(|_| job.result.is_none());
+            if self.is_outsider && job.why.is_some() {
+                job.result = job.result.take().map(crate::failure::for_outsider);
+            }
         }
         self.operator.respond(io, Answer::ok(encode(&self.page)));
     }

@@ -1,45 +1,36 @@
 //! What an app may do with a job or a batch, whether or not it is attached.
 
-use nacp_link::{Answer, JobAccess, JobAction};
+use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Text};
 
 use super::catalog::{Group, Job};
 use super::job::record::Record;
 use crate::failure::Failure;
 use crate::io::Io;
-use crate::owner::access;
+use crate::owner::{access, scope};
 use crate::wire::history::JobQuery;
 
 /// Returns whether an app that has named a job, by its key or its id, may be attached to it.
 pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
     let (action, owner) = (JobAction::Watch, Some(&record.from));
-    access::allows_by_key(io, app, action, &record.job_key(), owner)
-        || access::allows(io, app, record.access(action), false)
+    scope::is_reached(io, app, record.scope.as_ref())
+        && access::allows_by_key(io, app, action, &record.job_key(), owner)
+        || access::allows(io, app, action, record.subject(), false)
 }
 
-/// Returns whether an app has started a job or may steer it. Knowing its key is not enough.
+/// Returns whether a job is an app's own, or the app may steer it. Knowing its key is not enough.
 pub(super) fn may_manage(io: &Io, app: &AppId, record: &Record) -> bool {
-    access::allows(
-        io,
-        app,
-        record.access(JobAction::Control),
-        record.from == *app,
-    )
+    access::allows(io, app, JobAction::Control, record.subject(), false)
 }
 
 /// Returns whether an app that names a batch may know how many of its jobs have this name and scope.
 fn may_count(io: &Io, app: &AppId, name: &Text, scope: Option<&Text>) -> bool {
-    access::may_run(io, app, name) && access::key_scope(io, app, name).as_ref() == scope
-}
-
-pub(super) fn may_list(io: &Io, app: &AppId, name: &str) -> bool {
-    let access = JobAccess::new(JobAction::Watch, name, None, None);
-    access::allows(io, app, access, false)
+    access::may_run(io, app, name) && scope::is_reached(io, app, scope)
 }
 
 /// Returns whether an app that names a batch may know of this part of it.
 pub(super) fn may_see(io: &Io, app: &AppId, group: &Group) -> bool {
-    may_list(io, app, &group.name) || may_count(io, app, &group.name, group.scope.as_ref())
+    access::may_list(io, app, &group.name) || may_count(io, app, &group.name, group.scope.as_ref())
 }
 
 /// Returns whether a job that is withheld from an app counts as denied, so that a partial answer does not pass for a whole one.

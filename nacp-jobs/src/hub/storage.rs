@@ -154,7 +154,8 @@ impl<C, R> Store<C, R> {
     /// A store of an earlier format is also a valid one of the current format, so only its number changes.
     pub(super) fn raise_format(&mut self) {
         if self.meta.format < FORMAT {
-            self.meta.raise();
+            let from = std::mem::replace(&mut self.meta.format, FORMAT);
+            tracing::info!(from, "raising the store to {}", format::StoreFormat(FORMAT));
             self.save_meta();
         }
     }

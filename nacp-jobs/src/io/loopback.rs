@@ -226,6 +226,8 @@ impl Io {
         token: Option<Token>,
     ) {
         let Some((request, loopback)) = running.as_local().zip(self.loopback.as_mut()) else {
+            let answer =
+                crate::failure::for_user(&self.node, self.node.requesting_user(running), answer);
             return self.node.respond(self.now, running, answer, token);
         };
         let Some(call) = loopback.open.remove(request) else {

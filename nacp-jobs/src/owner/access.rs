@@ -1,48 +1,69 @@
 //! Who may start, watch and control a job (specification, 15.6 and 20.2).
 
-use nacp_link::{JobAccess, JobAction, Wish};
+use nacp_link::{Answer, JobAccess, JobAction, Role, Wish};
 use nacp_proto::{AppId, Text};
 
-use super::users;
+use super::scope;
+use crate::failure::Failure;
 use crate::ids::JobKey;
 use crate::io::Io;
 
-/// Returns what a key means when this app uses it.
+/// What the permissions need to know of a job.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) key: Option<&'a str>,
+    pub(crate) scope: Option<&'a Text>,
+    /// The app that has started it.
+    pub(crate) from: &'a AppId,
+}
+
+/// Returns the key under which this app starts a job.
 pub(crate) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
-    let scope = key_scope(io, app, &name);
+    let scope = Some(scope::of(io, app));
     JobKey { name, key, scope }
 }
 
-pub(crate) fn key_scope(io: &Io, app: &AppId, name: &str) -> Option<Text> {
-    user_scope(io, app).or_else(|| io.node.config().permissions()?.key_scope(app, name))
+/// Returns what else an app's key means if it names no job.
+pub(crate) fn earlier_keys<'a>(
+    io: &Io,
+    app: &AppId,
+    key: &'a JobKey,
+) -> impl Iterator<Item = JobKey> + use<'a> {
+    scope::earlier(io, app).map(|scope| JobKey {
+        scope,
+        ..key.clone()
+    })
 }
 
-pub(crate) fn user_scope(io: &Io, app: &AppId) -> Option<Text> {
-    io.node.user_of(app).map(users::scope_of)
+/// Returns whose `max_jobs_per_caller` a job counts against.
+pub(crate) fn payer(scope: Option<&Text>, from: &AppId) -> AppId {
+    scope::owner(scope).unwrap_or_else(|| from.clone())
 }
 
-/// Returns whose job the permissions are asked about: its user's under isolation, and otherwise that of the app that has started it.
-pub(crate) fn owner(io: &Io, scope: Option<&Text>, from: Option<&AppId>) -> Option<AppId> {
-    match io.node.isolates_users() {
-        true => users::owner_of(scope).map(|user| user.as_app_id().clone()),
-        false => from.cloned(),
+/// Refuses to start a job under a key that no later process could find, since repeating the key would run it again.
+pub(crate) fn check_returns(io: &Io, app: &AppId) -> Result<(), Answer> {
+    if !io.node.is_transient_owner(app) {
+        return Ok(());
     }
+    let error = "a key needs a user who can return, and this app's id was generated: give it a fixed name, or have the server name a \
+                 principal or grant `shared_jobs` to its prefix";
+    Err(Failure::new(error).answer("forbidden"))
 }
 
 pub(crate) fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
-    let rights = io.node.config().permissions();
-    rights
-        .filter(|_| app != io.node.app_id())?
-        .max_priority(app, name)
+    let rights = io.node.config().permissions()?;
+    rights.max_priority(io.node.user_of(app)?.subject(), name)
 }
 
 fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-    let rights = io.node.config().permissions();
     match io.node.user_of(app) {
-        _ if app == io.node.app_id() => Some(true),
-        Some(user) => rights?.allow_job(user.as_app_id(), access),
-        None if io.node.isolates_users() => Some(false),
-        None => rights.map_or(Some(true), |rights| rights.allow_job(app, access)),
+        Some(user) => io
+            .node
+            .config()
+            .permissions()?
+            .allow_job(user.subject(), access),
+        None => Some(app == io.node.app_id()),
     }
 }
 
@@ -54,7 +75,13 @@ pub(crate) fn may_steer(io: &Io, app: &AppId, name: &str) -> bool {
     app == io.node.app_id() || io.node.may(app, Wish::Steer(name))
 }
 
-/// Decides for an app that names a job by its key. `from` has started the job, if there is one.
+/// Returns whether an app may list every user's jobs of a name.
+pub(crate) fn may_list(io: &Io, app: &AppId, name: &str) -> bool {
+    let access = JobAccess::new(JobAction::Watch, name, None, None);
+    ruling(io, app, access).unwrap_or_else(|| may_steer(io, app, name))
+}
+
+/// Decides for an app that has found a job by its key. `from` has started the job, if there is one.
 pub(crate) fn allows_by_key(
     io: &Io,
     app: &AppId,
@@ -62,46 +89,53 @@ pub(crate) fn allows_by_key(
     key: &JobKey,
     from: Option<&AppId>,
 ) -> bool {
-    let owner = from.and_then(|_| owner(io, key.scope.as_ref(), from));
+    let owner = from.map(|from| payer(key.scope.as_ref(), from));
     let may_run = || may_run(io, app, &key.name);
-    match ruling(
-        io,
-        app,
-        JobAccess::new(action, &key.name, Some(&key.key), owner.as_ref()),
-    ) {
+    let access = JobAccess::new(action, &key.name, Some(&key.key), owner.as_ref());
+    match ruling(io, app, access) {
         Some(is_allowed) => is_allowed && (action != JobAction::Start || may_run()),
         None => may_run(),
     }
 }
 
 /// Decides for an app that lists jobs, names one by its id, or signals one that it is attached to.
-pub(crate) fn allows(io: &Io, app: &AppId, access: JobAccess<'_>, is_attached: bool) -> bool {
+pub(crate) fn allows(
+    io: &Io,
+    app: &AppId,
+    action: JobAction,
+    job: Subject<'_>,
+    is_attached: bool,
+) -> bool {
+    let owner = payer(job.scope, job.from);
+    let access = JobAccess::new(action, job.name, job.key, Some(&owner));
     ruling(io, app, access).unwrap_or_else(|| {
-        let is_own = match io.node.user_of(app) {
-            Some(user) => access.owner == Some(user.as_app_id()),
-            None => {
-                is_attached
-                    && (access.owner == Some(app) || io.node.may(app, Wish::Run(access.name)))
-            }
+        let has_joined = || {
+            is_attached
+                && scope::is_reached(io, app, job.scope)
+                && (job.from == app || may_run(io, app, job.name))
         };
-        is_own || io.node.may(app, Wish::Steer(access.name))
+        may_steer(io, app, job.name) || is_own(io, app, job.scope, job.from) || has_joined()
     })
+}
+
+/// Returns whether a job belongs to an app's user, whether or not the app waits for it.
+pub(crate) fn is_own(io: &Io, app: &AppId, scope: Option<&Text>, from: &AppId) -> bool {
+    let has_submitted = || {
+        io.node.user_of(app).is_some_and(|user| match scope {
+            // Any stranger can take another's id.
+            Some(_) => user.role() == Role::Local && from == app,
+            None => {
+                from == app
+                    || from
+                        .kind()
+                        .is_some_and(|it| io.node.owner_of(user) == Some(it))
+            }
+        })
+    };
+    scope::is_reached(io, app, scope) && (scope::is_private(scope) || has_submitted())
 }
 
 /// The node has already checked [`Wish::Run`].
 pub(crate) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
     ruling(io, app, JobAccess::new(JobAction::Start, name, None, None)) != Some(false)
-}
-
-/// Returns whose share of the retained outcomes an app's jobs use: its credential's, or `None` if it has shown none.
-pub(crate) fn principal(io: &Io, app: &AppId) -> Option<AppId> {
-    if app == io.node.app_id() {
-        return Some(app.clone());
-    }
-    let rights = io.node.config().permissions();
-    rights.and_then(|rights| rights.principal(app)).or_else(|| {
-        // One credential can claim every id under its prefix.
-        let credential = || app.kind().unwrap_or_else(|| app.clone());
-        io.node.has_policy().then(credential)
-    })
 }

@@ -32,6 +32,7 @@ impl JobKey {
 }
 
 /// A request for a keyed job.
+#[derive(Clone)]
 pub(crate) struct Keyed {
     pub(crate) key: JobKey,
     /// `None` for an unmarked request.

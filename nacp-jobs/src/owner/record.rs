@@ -1,7 +1,7 @@
 //! The stored form of a job.
 //!
 //! A job is several entries, so that a checkpoint does not rewrite the argument. An entry's key is its [`Field`], the
-//! length of the job's name in four big-endian bytes, the name and the idempotency key. Values are CBOR.
+//! length of the job's name in four big-endian bytes, the name, the idempotency key, and the byte 0xff with the [scope](super::scope). Values are CBOR.
 //!
 //! Format 1 has no version number, and stores a success as `Argument`, `Result` and `Until`. Format 2 adds keys to
 //! [`Header`] and stores every outcome as `Summary` and `Result`. Both are read; format 2 is written.
@@ -72,6 +72,9 @@ pub(crate) struct Header {
     /// Set if a marked request started the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) submission: Option<Box<SubmissionId>>,
+    /// Set if the scope names a shared owner in place of the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<Box<AppId>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

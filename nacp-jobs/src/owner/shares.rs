@@ -4,15 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
-use nacp_proto::AppId;
+use nacp_proto::Text;
 
-/// Each [principal](super::access::principal)'s retained outcomes. `K` identifies one, and sorts the oldest first.
+/// Each [scope](super::scope)'s retained outcomes. `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
 pub(crate) struct Shares<K> {
     count: usize,
     bytes: u64,
     /// The outcomes and bytes of each owner.
-    owners: HashMap<Option<AppId>, (BTreeSet<K>, u64)>,
+    owners: HashMap<Option<Text>, (BTreeSet<K>, u64)>,
     /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
     by_count: BTreeSet<(Reverse<usize>, K)>,
     by_bytes: BTreeSet<(Reverse<u64>, K)>,
@@ -33,13 +33,13 @@ impl<K> Default for Shares<K> {
 }
 
 impl<K: Ord + Copy> Shares<K> {
-    pub(crate) fn insert(&mut self, owner: Option<&AppId>, id: K, len: u64) {
+    pub(crate) fn insert(&mut self, owner: Option<&Text>, id: K, len: u64) {
         self.extend(owner, [(id, len)]);
     }
 
     pub(crate) fn extend(
         &mut self,
-        owner: Option<&AppId>,
+        owner: Option<&Text>,
         outcomes: impl IntoIterator<Item = (K, u64)>,
     ) {
         let (mut count, mut total) = (0, 0);
@@ -57,7 +57,7 @@ impl<K: Ord + Copy> Shares<K> {
         self.by_age.first().copied()
     }
 
-    pub(crate) fn remove(&mut self, owner: Option<&AppId>, id: K, len: u64) {
+    pub(crate) fn remove(&mut self, owner: Option<&Text>, id: K, len: u64) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - len);
         self.change(owner.cloned(), |ids, bytes| {
             ids.remove(&id);
@@ -80,7 +80,7 @@ impl<K: Ord + Copy> Shares<K> {
         }
     }
 
-    fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut BTreeSet<K>, &mut u64)) {
+    fn change(&mut self, owner: Option<Text>, change: impl FnOnce(&mut BTreeSet<K>, &mut u64)) {
         let (ids, bytes) = self.owners.entry(owner.clone()).or_default();
         let before = ids.first().copied();
         if let Some(oldest) = before {

@@ -222,6 +222,9 @@ pub struct AttemptInfo {
     /// The first 512 bytes of its error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Set if that error is internal: the id under which the worker has logged it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_id: Option<String>,
 }
 
 /// The end of a job's log. Offsets count UTF-8 bytes across all attempts.

@@ -55,10 +55,10 @@ pub struct JobInfo {
     pub key: Option<String>,
     /// The caller that started it.
     pub from: AppId,
-    /// The user that it belongs to, as `ctx.user()` names it, if the worker isolates its users.
+    /// The user that it belongs to, as `ctx.user()` names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Whether the worker isolates its users, and the job is not the asking user's. That user's key then means another job.
+    /// Whether the job is not the asking user's. That user's key then means another job.
     #[serde(default, skip_serializing_if = "crate::owner::record::is_default")]
     pub is_of_another_user: bool,
     /// Milliseconds since it was submitted.

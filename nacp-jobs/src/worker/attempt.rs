@@ -2,7 +2,7 @@
 
 mod unsent_log;
 
-use nacp_link::{Refused, Settlement, Token, Undelivered, UserId};
+use nacp_link::{Refused, Settlement, Token, Undelivered, User};
 use nacp_proto::{AppId, Outcome, Payload, Text};
 
 use crate::decision::is_transient;
@@ -19,8 +19,8 @@ pub(super) struct Attempt {
     key: Text,
     number: u32,
     via_gateway: bool,
-    /// The hub's user, under isolation.
-    user: Option<UserId>,
+    /// The hub's user.
+    user: Option<User>,
     sequence: u64,
     /// The log text and the checkpoints that wait for the next report.
     log: UnsentLog,

@@ -1,7 +1,7 @@
 //! The hubs that this app works for: their attempts, and their leases (specification, 16.2 and 16.3).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use nacp_link::Undelivered;
@@ -25,6 +25,8 @@ pub(super) struct Hubs {
     /// When to probe each hub, and at what interval.
     silence: HashMap<AppId, (Alarm, Duration)>,
     discarded_results: u64,
+    /// When the refusal of a hub was last logged.
+    refused_at: Option<Instant>,
 }
 
 impl Hubs {
@@ -75,6 +77,15 @@ impl Hubs {
             tracing::warn!(job = %job.name, key = job.caller_key(), hub = %job.header.from, "discarding a result that the hub has not confirmed; the job may run again");
             self.discarded_results += 1;
         }
+    }
+
+    /// Returns `true` at most once a minute, since a hub keeps asking and any app can pose as one.
+    pub(super) fn is_refusal_news(&mut self, now: Instant) -> bool {
+        self.refused_at
+            .take_if(|at| now.saturating_duration_since(*at) >= MAX_SILENCE);
+        let is_news = self.refused_at.is_none();
+        self.refused_at.get_or_insert(now);
+        is_news
     }
 
     pub(super) const fn discarded_results(&self) -> u64 {

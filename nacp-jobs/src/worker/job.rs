@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use nacp_link::{Answer, ArgumentCharge, JobAccess, JobAction, PolicyValue, Token, UserId, Wish};
+use nacp_link::{Answer, ArgumentCharge, JobAction, PolicyValue, Token, UserId, Wish};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Text};
 
 use super::attempt::Attempt;
@@ -14,7 +14,7 @@ use crate::io::Io;
 use crate::owner::digest::Digest;
 use crate::owner::readers::{Conclusion, Readers};
 use crate::owner::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
-use crate::owner::{access, users};
+use crate::owner::{access, scope};
 use crate::wire::{self, Opening, Status};
 
 /// Larger payloads have a receive buffer of their own.
@@ -27,8 +27,8 @@ pub(super) struct Job {
     pub(super) step: u32,
     pub(super) name: Text,
     pub(super) key: Option<Text>,
-    /// The scope of its key. Under isolation a job without a key has one too, which names its user.
-    scope: Option<Text>,
+    /// The scope of its key. A job without a key has one too, which names its owner.
+    pub(super) scope: Option<Text>,
     pub(super) header: Header,
     pub(super) argument: Payload,
     /// `None` if the job has no key, or its record is unreadable.
@@ -106,7 +106,7 @@ impl Job {
 
     pub(super) fn unkeyed(io: &Io, name: Text, record: Unfinished) -> Self {
         Self {
-            scope: access::user_scope(io, &record.header.from),
+            scope: Some(scope::of(io, &record.header.from)),
             ..Self::new(name, None, None, record)
         }
     }
@@ -129,6 +129,7 @@ impl Job {
             headers: Headers::default(),
             parts: 0,
             submission: None,
+            user: None,
         };
         let record = Unfinished {
             header,
@@ -157,15 +158,14 @@ impl Job {
     }
 
     pub(super) fn user(&self) -> Option<UserId> {
-        users::owner_of(self.scope.as_ref())
+        let own = self.header.user.as_deref().cloned();
+        own.or_else(|| scope::owner(self.scope.as_ref()))
+            .map(UserId::from_name)
     }
 
     /// Returns whose `max_jobs_per_caller` the job counts against.
     pub(super) fn caller(&self) -> AppId {
-        self.user()
-            .as_ref()
-            .map_or(&self.header.from, UserId::as_app_id)
-            .clone()
+        access::payer(self.scope.as_ref(), &self.header.from)
     }
 
     pub(super) fn attempt(&self) -> Option<&Attempt> {
@@ -214,9 +214,13 @@ impl Job {
         action: JobAction,
         is_attached: bool,
     ) -> bool {
-        let owner = access::owner(io, self.scope.as_ref(), Some(&self.header.from));
-        let access = JobAccess::new(action, &self.name, self.key.as_deref(), owner.as_ref());
-        self.is_attempt_of(io, app) || access::allows(io, app, access, is_attached)
+        let job = access::Subject {
+            name: &self.name,
+            key: self.key.as_deref(),
+            scope: self.scope.as_ref(),
+            from: &self.header.from,
+        };
+        self.is_attempt_of(io, app) || access::allows(io, app, action, job, is_attached)
     }
 
     /// As [`allows`](Self::allows), for an app that may or may not be among the job's readers.

@@ -17,7 +17,6 @@ use super::table::JobTable;
 use crate::config::Config;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Alarm, Io, Timer};
-use crate::owner::access;
 use crate::owner::admission::Found;
 use crate::owner::clock::WallClock;
 use crate::owner::keyed::Keyed;
@@ -164,13 +163,7 @@ impl Outcomes {
         let remaining = self.uptime.remaining(record.summary.boot);
         let (id, expires) = (JobId(io.next_id()), io.after(remaining));
         let fresh_until = io.after(fresh).min(expires);
-        let from = record.summary.from.as_ref();
-        let share = match io.node.isolates_users() {
-            true => access::owner(io, key.scope.as_ref(), from),
-            false => from.and_then(|app| access::principal(io, app)),
-        };
         self.retention.insert(Retained {
-            share,
             id,
             key,
             record,

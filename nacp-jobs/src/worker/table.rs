@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, JobAction, Requested, Undelivered};
+use nacp_link::{Answer, JobAction, Requested, Undelivered, User};
 use nacp_proto::{AppId, MessageId, Payload};
 
 use super::job::Job;
@@ -11,11 +11,11 @@ use super::state::State;
 use crate::config::Config;
 use crate::ids::{JobId, JobKey, ReaderId};
 use crate::io::Io;
-use crate::owner::admission;
 use crate::owner::clock::WallClock;
 use crate::owner::index::KeyIndex;
 use crate::owner::readers::Readers;
 use crate::owner::record::{FORMAT, Header, Unfinished};
+use crate::owner::{admission, scope};
 use crate::wire::status::{JobInfo, JobState, is_listable};
 
 #[derive(Debug)]
@@ -63,6 +63,12 @@ impl JobTable {
         request: &Requested,
         argument: Payload,
     ) -> Unfinished {
+        let user = io.node.user_of(&request.from);
+        let shares = |user: &&User| {
+            io.node
+                .owner_of(user)
+                .is_some_and(|it| it != *user.subject())
+        };
         let header = Header {
             format: FORMAT,
             from: request.from.clone(),
@@ -76,6 +82,7 @@ impl JobTable {
                 .unwrap_or_default(),
             parts: 0,
             submission: None,
+            user: user.filter(shares).map(|it| Box::new(it.subject().clone())),
         };
         Unfinished {
             header,
@@ -165,14 +172,13 @@ impl JobTable {
             }
             let has_ended = job.state == State::Committing && job.is_abort_committed;
             if !has_ended && job.allows_operator(io, app, JobAction::Watch, *id, readers) {
-                let user = job.user().filter(|_| io.node.isolates_users());
                 list.push(JobInfo {
                     id: job.header.id.clone(),
                     name: job.name.to_string(),
                     key: job.key.clone().map(String::from),
                     from: job.header.from.clone(),
-                    is_of_another_user: user.as_ref() != io.node.user_of(app),
-                    user: user.map(|user| user.as_str().to_owned()),
+                    is_of_another_user: !scope::is_reached(io, app, job.scope.as_ref()),
+                    user: job.user().map(|user| user.as_str().to_owned()),
                     age_ms: clock.micros(io.now).saturating_sub(job.header.since) / 1000,
                     state,
                     progress: job.progress().filter(|update| is_listable(update)).cloned(),

@@ -10,15 +10,18 @@ use super::session::Session;
 use super::state::{RelayLimits, State};
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::out::Out;
+use crate::rights;
 use crate::wire_level::WireLevel;
-use crate::{Config, Undelivered, UserId, Wish};
+use crate::{Config, Undelivered, User, Wish};
 
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(super) key: LinkKey,
     pub(super) app: AppId,
-    /// Only under isolation, and once the app has been admitted.
-    pub(super) user: Option<UserId>,
+    /// Set once the app has been admitted.
+    pub(super) user: Option<User>,
+    /// Whether we dial the app, and its user is known to be that app.
+    pub(super) is_dialled: bool,
     pub(super) config: Arc<Config>,
     pub(super) state: State,
     pub(super) session: Session,
@@ -51,8 +54,10 @@ impl Context {
     }
 
     /// Returns whether the app has the permission for an action.
+    #[inline]
     pub(super) fn may(&self, action: Wish<'_>) -> bool {
-        self.config.may(&self.app, self.user.as_ref(), action)
+        let user = self.user.as_ref();
+        user.is_some_and(|user| rights::allows(&self.config, user, self.is_dialled, action))
     }
 
     /// Returns the largest message that both the app and its route accept.

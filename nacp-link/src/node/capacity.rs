@@ -1,11 +1,12 @@
 //! The choice of whom to evict at `max_links` and `max_peers` (specification, 6.3.1).
 
 use hashbrown::HashMap;
+use nacp_proto::AppId;
 
 use super::Node;
 use crate::ids::LinkKey;
 use crate::link::Link;
-use crate::{Admittance, Cause, LinkState, UserId};
+use crate::{Cause, LinkState, Role, User};
 
 /// What a node can have too many of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +46,7 @@ impl Node {
 
     /// Drops one link of the source with the most, if it has several. Returns whether a link was dropped.
     pub(super) fn evict_from_largest_source(&mut self, limit: Limit) -> bool {
-        if self.config.admittance == Admittance::Ask {
+        if self.config.has_policy() {
             // Each app pays for itself.
             return false;
         }
@@ -61,7 +62,7 @@ impl Node {
     }
 
     /// Returns whether an admitted user may have one more link or connection, after an eviction if that is needed.
-    pub(super) fn make_room_for_user(&mut self, newcomer: &UserId, limit: Limit) -> bool {
+    pub(super) fn make_room_for_user(&mut self, newcomer: &User, limit: Limit) -> bool {
         // A register that has waited for the victim's id can take its place at once.
         while self.usage(limit) >= self.max(limit) {
             if !self.evict_for(newcomer, limit) {
@@ -87,18 +88,18 @@ impl Node {
     }
 
     /// Drops one link for a user's new app. Returns `false` if none has to give way.
-    fn evict_for(&mut self, newcomer: &UserId, limit: Limit) -> bool {
+    fn evict_for(&mut self, newcomer: &User, limit: Limit) -> bool {
         let victim = self.choose_victim(newcomer, limit);
         let Some((key, link)) = victim.and_then(|key| Some((key, self.links.get(key)?))) else {
             if self.out.may_warn() {
                 let limit = limit.option();
-                tracing::warn!(target: "nacp::refused", user = %newcomer, limit, "no room for another app of this user");
+                tracing::warn!(target: "nacp::refused", user = %newcomer.name, limit, "no room for another app of this user");
             }
             return false;
         };
         if self.out.may_warn() {
             let (app, limit) = (link.app(), limit.option());
-            let user = link.user().map(tracing::field::display);
+            let user = link.user().map(|it| tracing::field::display(&it.name));
             tracing::warn!(target: "nacp::refused", %app, user, limit, "disconnected to make room for another app");
         }
         if link.is_idle() {
@@ -110,25 +111,26 @@ impl Node {
     }
 
     /// Returns whether an admitted app behind a gateway may have a link, after an eviction if that is needed.
-    pub(super) fn make_room_behind_gateway(&mut self, user: Option<&UserId>) -> bool {
-        match user {
+    pub(super) fn make_room_behind_gateway(&mut self, user: Option<&User>) -> bool {
+        match user.filter(|it| it.role == Role::Verified) {
             Some(user) => self.make_room_for_user(user, Limit::Links),
             None => self.links.len() < self.config.max_links || self.make_room(false),
         }
     }
 
     /// Chooses the link that makes room for a user (specification, 6.3.1).
-    fn choose_victim(&self, newcomer: &UserId, limit: Limit) -> Option<LinkKey> {
+    fn choose_victim(&self, newcomer: &User, limit: Limit) -> Option<LinkKey> {
         let share = self.max(limit) / 4;
         let candidates = || {
             let links = self.evictable().filter(|(_, link)| limit.counts(link));
             links.filter(|(_, link)| !self.gateways.is_chosen(link.app()))
         };
-        let mut counts = HashMap::<&UserId, usize>::new();
+        let mut counts = HashMap::<&AppId, usize>::new();
         for user in candidates().filter_map(|(_, link)| link.user()) {
-            *counts.entry(user).or_default() += 1;
+            *counts.entry(&user.name).or_default() += 1;
         }
-        let count = |user: Option<&UserId>| user.and_then(|it| counts.get(it)).map_or(0, |it| *it);
+        let count =
+            |user: Option<&User>| user.and_then(|it| counts.get(&it.name)).map_or(0, |it| *it);
         let own = count(Some(newcomer));
         let ranked = candidates().filter_map(|(key, link)| {
             // One that has never been online may be another newcomer's, in the middle of its introductions.
@@ -139,7 +141,9 @@ impl Node {
             let is_crowding = theirs > share && has_more;
             // The redials of a crowding user would otherwise keep disconnecting the idle apps of all others.
             let may_take_idle = limit == Limit::Links
-                && (own <= share || has_more || link.user() == Some(newcomer));
+                && (own <= share
+                    || has_more
+                    || link.user().is_some_and(|it| it.name == newcomer.name));
             let urgency = match link.is_idle() {
                 true if is_offline => 3,
                 true if is_crowding => 2,

@@ -8,10 +8,11 @@ use slotmap::SlotMap;
 use super::Node;
 use super::ending::Phase;
 use super::evicted::EvictedLinks;
-use super::gateway::{Fabric, Watchers};
+use super::gateway::{Fabric, Senders, Watchers};
 use super::memory::Memory;
-use super::registration::{Admission, Dials};
+use super::registration::{Admission, Admitted, Dials};
 use super::routing::{Absences, Gateways, Links, Refusals};
+use super::users::Departed;
 use crate::login::Logins;
 use crate::out::Out;
 use crate::{Config, ConfigError, Event, Transmit};
@@ -42,14 +43,16 @@ impl Node {
             memory,
             evicted: EvictedLinks::default(),
             watchers: Watchers::new(config.memory_limit()),
+            senders: Senders::new(config.memory_limit()),
             fabric: fabric.map(Box::new),
             instance: out.begin_instance(),
             config: Arc::new(config),
             out,
             peers: SlotMap::with_key(),
             admission: Admission::default(),
-            policy_sets_terms: false,
-            admitted: None,
+            admitted: Admitted::default(),
+            user_hash: None,
+            departed: Departed::default(),
             dials: Dials::default(),
             logins: Logins::default(),
             links: Links::default(),
@@ -102,7 +105,11 @@ impl Node {
     #[must_use = "an event that is dropped is lost"]
     #[inline]
     pub fn poll_event(&mut self) -> Option<Event> {
-        self.out.poll_event()
+        let event = self.out.poll_event();
+        if event.is_none() {
+            self.departed.handle_drained();
+        }
+        event
     }
 
     /// When [`handle_timeout`](Self::handle_timeout) must be called next; `None` while there is no

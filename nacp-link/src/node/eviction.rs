@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 use hashbrown::HashMap;
 
 use super::Node;
-use crate::PeerId;
 use crate::consumer::Consumer;
 use crate::ids::LinkKey;
 use crate::link::Unread;
 use crate::peer::receipt_validity;
 use crate::report::Reason;
+use crate::{PeerId, Role};
 
 /// A candidate for eviction.
 #[derive(Debug, Clone, Copy)]
@@ -100,7 +100,8 @@ impl Node {
             let consumer = memory.shared_consumer().cloned();
             let debt = debt(Debtor::Link(key), consumer, memory.account());
             Debt {
-                of_user: link.user().map_or(0, |_| debt.rank + shared),
+                of_user: (link.user().filter(|it| it.role() == Role::Verified))
+                    .map_or(0, |_| debt.rank + shared),
                 group: link.unread(is_moving || link.liveness().has_moved(lately, now), now),
                 outgoing: link.outbound().own_cost(),
                 shared,

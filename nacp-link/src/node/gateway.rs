@@ -1,13 +1,15 @@
-//! The node's role as a gateway (specification, section 9). [`Fabric`] and [`Watchers`] own its state.
+//! The node's role as a gateway (specification, section 9). [`Fabric`], [`Senders`] and [`Watchers`] own its state.
 
 mod fabric;
 mod membership;
 mod presence;
 mod relay;
+mod senders;
 mod takeover;
 mod watchers;
 
 pub(super) use fabric::Fabric;
 pub(super) use presence::is_watched;
 pub(super) use relay::lane_of;
+pub(super) use senders::Senders;
 pub(super) use watchers::{PROMISE, Watchers};

@@ -50,13 +50,9 @@ impl Node {
         if !link.go_offline(cause, &mut self.out) {
             return;
         }
-        if let Some(admitted) = self
-            .admitted
-            .as_mut()
-            .filter(|_| cause != Cause::Reintroduced)
-        {
+        if cause != Cause::Reintroduced {
             // The app may return as another principal.
-            admitted.withdraw_offers(key);
+            self.admitted.withdraw_offers(key);
         }
         let stage = own.and_then(|peer| Some(self.peers.get(peer)?.stage()));
         let has_unregistered = matches!(stage, Some(Stage::Unregistered { .. }));
@@ -93,9 +89,8 @@ impl Node {
         let Some(mut link) = self.links.remove(key) else {
             return;
         };
-        if let Some(admitted) = &mut self.admitted {
-            admitted.remove(key);
-        }
+        self.admitted.remove(key);
+        self.departed.insert(key, &link);
         let app = link.app().clone();
         if cause != Cause::NoRoute {
             self.absences.remove(&app);

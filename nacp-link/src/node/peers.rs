@@ -25,9 +25,9 @@ impl Node {
             .peers
             .insert_with_key(|id| Box::new(Peer::new(id, source, account)));
         self.out.connected(id);
-        // Under isolation, the limit applies once a register has shown whose connection it is.
+        // With a policy, the limit applies once a register has shown whose connection it is.
         let is_over = self.peers.len() > self.config.max_peers
-            && !self.isolates_users()
+            && !self.config.has_policy()
             && !self.evict_from_largest_source(Limit::Peers);
         if is_over {
             self.out.peer_error(id, "limit-reached");
@@ -44,6 +44,24 @@ impl Node {
         }
         self.update_touched();
         id
+    }
+
+    /// Declares that a connection leads to another machine, or may. Call it before its first message.
+    ///
+    /// Without a policy, the app at any other connection is the local user, which may do everything, unless its [`Source`] is an
+    /// address beyond loopback.
+    pub fn set_remote(&mut self, peer: PeerId) {
+        if let Some(peer) = self.peers.get_mut(peer) {
+            peer.set_remote();
+        }
+    }
+
+    /// Declares that a web page has opened a connection. Call it before its register.
+    #[doc(hidden)]
+    pub fn set_page(&mut self, peer: PeerId) {
+        if let Some(peer) = self.peers.get_mut(peer) {
+            peer.set_web();
+        }
     }
 
     /// Declares that a connection carries one HTTP request (specification, 21.1). Call it before its register.

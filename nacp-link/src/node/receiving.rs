@@ -343,7 +343,7 @@ impl Node {
             Body::Response(response) => {
                 return self.introduction_answered(bound, key, &message.id, response);
             }
-            Body::Notify { .. } => return bound == key && self.handle_presence(key, message),
+            Body::Notify { .. } => return bound == key && self.handle_notice(key, message),
             Body::Unregister => self.handle_unregister(peer, key, message, bytes),
             Body::Request { .. }
             | Body::Register(_)

@@ -5,7 +5,7 @@ mod admission;
 mod admitted;
 mod dialling;
 mod dials;
-mod isolation;
+mod identity;
 mod reauthentication;
 mod terms;
 
@@ -23,13 +23,15 @@ use crate::ids::LinkKey;
 use crate::link::{RoundTrip, Route};
 use crate::peer::Stage;
 use crate::relay_window::RelayWindow;
-use crate::{Admittance, PeerId, Terms, Transmit};
+use crate::{PeerId, Role, Terms, Transmit, User};
 
 impl Node {
     /// Returns our register information. Extensions are omitted for an unnamed target.
     pub(super) fn own_info(&self, link: Option<LinkId>) -> PeerInfo {
         let native = link.map(|link| self.native(link));
-        PeerInfo::new(self.config.is_gateway, self.config.decl.clone(), native)
+        let mut info = PeerInfo::new(self.config.is_gateway, self.config.decl.clone(), native);
+        info.is_generated = native.is_some() && self.config.is_id_generated;
+        info
     }
 
     /// Adds what concerns a new connection, unless the app is foreign or has no name yet.
@@ -38,6 +40,7 @@ impl Node {
         if link.is_some() {
             info.relay_window = RelayWindow::announced(&self.config);
             info.deflate = self.config.compress;
+            info.reads_senders = !self.config.is_gateway;
         }
         info
     }
@@ -71,9 +74,9 @@ impl Node {
         };
         // One source could multiply its share by using many ids: without authentication, or since each visit has a new one.
         let is_visit = known.is_visitor();
-        let has_any_id = match self.config.admittance == Admittance::All {
-            true => known.source().is_elsewhere(),
-            false => is_visit && link.memory().shared_consumer().is_none(),
+        let has_any_id = match link.user().map(User::role) {
+            Some(Role::Stranger) if known.source().is_elsewhere() => true,
+            _ => self.config.has_policy() && is_visit && link.memory().shared_consumer().is_none(),
         };
         if has_any_id {
             self.memory.assign(link, Consumer::Source(known.source()));

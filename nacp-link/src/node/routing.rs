@@ -12,14 +12,16 @@ pub(super) use introductions::{Introduced, Via};
 pub(super) use links::Links;
 pub(super) use refusals::Refusals;
 
-use nacp_proto::{AppId, Body, EnvelopeRef, Inbound, Outcome};
+use nacp_proto::{AppId, Body, Decoded, EnvelopeRef, Inbound, Lane, Outcome};
 
-use super::Node;
+use super::gateway::lane_of;
+use super::{INTRODUCE, Node};
 use crate::ids::LinkKey;
+use crate::link::HEARTBEAT;
 use crate::out::is_aside;
 use crate::peer::RECEIPT;
 use crate::report::Reason;
-use crate::{Admittance, Cause, LinkState, PeerId, Undelivered};
+use crate::{Cause, LinkState, PeerId, Tell, Undelivered};
 use refusals::is_reason;
 
 impl Node {
@@ -104,6 +106,14 @@ impl Node {
     ) -> Option<LinkKey> {
         let decoded = &inbound.decoded;
         let EnvelopeRef { id, from, .. } = decoded.envelope();
+        if let Some((key, link)) = self.links.find(from)
+            && link.user().is_none()
+            && link.peer() == Some(peer)
+            && link.session().is_native()
+            && needs_user(decoded)
+        {
+            self.readmit(key);
+        }
         let known = self.links.of(from);
         if known.is_some_and(|link| link.own_peer().is_some()) {
             // A gateway continues to send receipts after the app has connected directly.
@@ -132,7 +142,7 @@ impl Node {
                 decoded.body(),
                 Some(Body::Request { .. } | Body::Signal { .. } | Body::Subscribe { .. })
             );
-            if asks && self.config.admittance == Admittance::All {
+            if asks && !self.config.has_policy() {
                 // It knows us, and we have forgotten it.
                 let _ = self.find_or_open_link(from);
             }
@@ -148,15 +158,33 @@ impl Node {
         {
             return None;
         }
-        if self.config.admittance == Admittance::Ask && known.is_none() {
+        if self.config.has_policy() && known.is_none() {
             // A foreign app does not introduce itself, so no policy has seen it.
             self.reject(peer, decoded, Reason::NotRegistered);
+            return None;
+        }
+        if !self.config.has_policy()
+            && !(is_native || needs_no_route || is_on_route)
+            && lane_of(decoded, inbound.bytes.len()) == Lane::Bulk
+            && !self.admit_foreign(from, gateway)
+        {
+            self.reject(peer, decoded, Reason::SourceMismatch);
             return None;
         }
         if id.sequence().is_some() && !needs_no_route {
             self.introduce_if_idle(from, gateway);
         }
         self.find_or_open_link(from).ok()
+    }
+}
+
+/// Returns whether a message starts something, and does not merely serve the link or one of our requests.
+fn needs_user(decoded: &Decoded) -> bool {
+    let is_ours = |name| [HEARTBEAT, INTRODUCE].contains(&name) || Tell::of(Some(name)).is_some();
+    match decoded.body() {
+        Some(Body::Request { target, .. }) => !target.as_deref().is_some_and(is_ours),
+        Some(Body::Subscribe { .. }) => true,
+        Some(_) | None => false,
     }
 }
 

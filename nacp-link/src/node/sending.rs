@@ -2,13 +2,14 @@
 
 use std::time::Instant;
 
-use nacp_proto::{AppId, Body, MessageId, Payload, Signal, Text};
+use nacp_proto::{AppId, Body, MessageId, Payload, RequestKind, Signal, Text};
 
 use super::Node;
 use crate::ids::LinkKey;
 use crate::link::{Link, SegmentLimits, signal_body, subscribe_body};
 use crate::out::Out;
 use crate::report::Reason;
+use crate::rights::BUILT_IN;
 use crate::{
     Answer, LinkState, Login, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Token,
     Undelivered,
@@ -46,6 +47,15 @@ impl Node {
         let link = self.route(to, body)?;
         self.bind_login(link, login)?;
         Ok(link)
+    }
+
+    /// Fails if another user than the one that is meant may have taken the link's app id (specification, 20.1.7).
+    #[inline]
+    fn check_addressable(&self, link: LinkKey) -> Result<(), Undelivered> {
+        let is_addressable = self.links.get(link).is_none_or(Link::is_addressable);
+        is_addressable
+            .then_some(())
+            .ok_or(Undelivered::UnverifiedId)
     }
 
     /// Lets a link send something, and lets it go out.
@@ -112,6 +122,9 @@ impl Node {
     ) -> Result<MessageId, Refused> {
         self.out.set_now(now);
         let link = self.route_as(login, &request.to, || request.to_body())?;
+        if !(request.kind == RequestKind::Ability && request.target.starts_with(BUILT_IN)) {
+            self.check_addressable(link)?;
+        }
         self.send(link, |link, out| {
             let id = link.request(request, token, out)?;
             if out.sends_at_most_once {
@@ -263,6 +276,7 @@ impl Node {
     ) -> Result<StreamId, Refused> {
         self.out.set_now(now);
         let link = self.route_as(login, to, || subscribe_body(pattern))?;
+        self.check_addressable(link)?;
         let subscribe = |link: &mut Link, out: &mut Out| link.subscribe(pattern, token, out);
         let number = self.send(link, subscribe)?;
         Ok(StreamId { link, number })

@@ -153,7 +153,7 @@ impl HostPath<'_> {
         })?;
         let is_local = self.is_local(&connection);
         let mut channel = Channel::from(connection);
-        (channel.is_private, channel.is_trusted) = (is_local, is_local);
+        (channel.is_private, channel.is_local) = (is_local, is_local);
         if self.proxy.is_some() {
             // A policy must not take the peer for a process on the proxy's machine.
             channel.remote = Some(self.host.to_string());

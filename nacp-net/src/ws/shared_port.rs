@@ -71,7 +71,7 @@ impl Upgrade {
         let layered = connection.layer(async |stream| Ok(CloseOnDrop(WebSocket::server(stream))));
         let mut channel = Channel::from(layered.await?);
         // A peer on loopback is likely to be a proxy.
-        (channel.is_private, channel.is_trusted) = (false, false);
+        (channel.is_private, channel.is_local) = (false, false);
         Ok(channel.proof(self.proof).headers(self.headers))
     }
 

@@ -66,6 +66,6 @@ async fn a_trusted_proxy_names_the_client_of_accepted_and_refused_connections() 
     let channel = listener.accept().await.unwrap();
     assert_eq!(channel.peer_address(), Some("192.0.2.2:0"));
     assert_eq!(channel.peer_headers().get("Host"), Some("h"));
-    assert!(!channel.is_proven());
+    assert!(!channel.is_local());
     assert_eq!(refusals.recv().await.unwrap().to_string(), "192.0.2.1:0");
 }

@@ -16,6 +16,8 @@ pub(super) fn write_info(out: &mut BytesMut, info: &PeerInfo, auth: Option<&Payl
         info.relay_window.is_some(),
         info.deflate,
         info.evicted.is_some(),
+        info.is_generated,
+        info.reads_senders,
     ];
     out.put_u8(write::MAP | (2 + native + optional.map(u8::from).iter().sum::<u8>()));
     out.put_slice(b"\x69isGateway");
@@ -29,10 +31,7 @@ pub(super) fn write_info(out: &mut BytesMut, info: &PeerInfo, auth: Option<&Payl
         out.put_slice(b"\x64auth");
         out.put_slice(auth.as_cbor());
     }
-    if let Some(tag) = &info.user_tag {
-        out.put_slice(b"\x64user");
-        write::text(out, tag.as_str());
-    }
+    write_identity(out, info);
     if let Some(bytes) = info.relay_window {
         out.put_slice(b"\x6brelayWindow");
         write::head(out, write::UNSIGNED, bytes);
@@ -44,6 +43,22 @@ pub(super) fn write_info(out: &mut BytesMut, info: &PeerInfo, auth: Option<&Payl
     if let Some(link) = &info.evicted {
         out.put_slice(b"\x67evicted");
         write::hex(out, &link.0);
+    }
+    if info.reads_senders {
+        out.put_slice(b"\x67senders");
+        write::boolean(out, true);
+    }
+}
+
+/// Writes the optional keys that the response to an introduction has too.
+pub(super) fn write_identity(out: &mut BytesMut, info: &PeerInfo) {
+    if let Some(tag) = &info.user_tag {
+        out.put_slice(b"\x64user");
+        write::text(out, tag.as_str());
+    }
+    if info.is_generated {
+        out.put_slice(b"\x69generated");
+        write::boolean(out, true);
     }
 }
 
@@ -116,6 +131,8 @@ pub(super) struct Keys<'a> {
     relay_window: Field<'a>,
     deflate: Field<'a>,
     evicted: Field<'a>,
+    generated: Field<'a>,
+    senders: Field<'a>,
 }
 
 impl<'a> Keys<'a> {
@@ -135,6 +152,8 @@ impl<'a> Keys<'a> {
                 b"relayWindow" => &mut keys.relay_window,
                 b"deflate" => &mut keys.deflate,
                 b"evicted" => &mut keys.evicted,
+                b"generated" => &mut keys.generated,
+                b"senders" => &mut keys.senders,
                 _ => return,
             };
             *field = value;
@@ -146,15 +165,21 @@ impl<'a> Keys<'a> {
     pub(super) fn info(&self) -> Option<PeerInfo> {
         Some(PeerInfo {
             is_gateway: self.is_gateway.bool()?,
-            decl: self.decl.optional(decl)?.unwrap_or_default(),
-            native: self.native()?,
-            user_tag: self
-                .user
-                .to_text()
-                .filter(|tag| tag.len() <= PeerInfo::MAX_TAG_BYTES),
             relay_window: self.relay_window.unsigned(),
             deflate: self.deflate.bool() == Some(true),
             evicted: self.evicted.hex().map(LinkId),
+            reads_senders: self.senders.bool() == Some(true),
+            ..self.introduction(self.decl.optional(decl)?.unwrap_or_default())?
+        })
+    }
+
+    /// Reads what an introduction, its response and a register have in common.
+    pub(super) fn introduction(&self, decl: Decl) -> Option<PeerInfo> {
+        let tag = self.user.to_text();
+        Some(PeerInfo {
+            user_tag: tag.filter(|tag| tag.len() <= PeerInfo::MAX_TAG_BYTES),
+            is_generated: self.generated.bool() == Some(true),
+            ..PeerInfo::new(false, decl, self.native()?)
         })
     }
 

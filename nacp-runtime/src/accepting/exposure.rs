@@ -5,7 +5,6 @@ use nacp_net::Sockets;
 /// How an app may be reached, and what protects it there.
 #[derive(Debug, Default)]
 #[non_exhaustive]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Exposure {
     /// The options of its sockets, which also apply on a web server's route.
     pub sockets: Sockets,
@@ -15,8 +14,4 @@ pub struct Exposure {
     pub forwarded_headers: Vec<String>,
     /// Whether it may be exposed without a policy.
     pub admits_everybody: bool,
-    /// Whether it has isolated users or permissions.
-    pub separates_users: bool,
-    /// Whether it is a hub on whose jobs any admitted app could work.
-    pub is_open_hub: bool,
 }

@@ -26,6 +26,7 @@ pub(crate) struct Peer {
 #[derive(Clone, Default)]
 pub(crate) struct Identity {
     pub(crate) remote: Option<String>,
+    pub(crate) is_local: bool,
     pub(crate) proof: Proof,
     pub(crate) headers: HttpHeaders,
     pub(crate) validity: Validity,

@@ -47,6 +47,7 @@ impl Driver {
             .map_or_else(Stages::default, |attempt| attempt.stages.clone());
         let headers = channel.peer_headers().clone();
         let validity = channel.peer_validity().clone();
+        let (is_local, is_page) = (channel.is_local(), channel.peer_proof().origin.is_some());
         let (connection, remote, proof) = channel.into_parts();
         let local = connection.local_addr();
         let (sender, mut receiver, writer) = connection.split();
@@ -58,6 +59,7 @@ impl Driver {
         let io = Arc::new(PeerIo::new(sender));
         let identity = Identity {
             remote,
+            is_local,
             proof,
             headers,
             validity,
@@ -66,6 +68,12 @@ impl Driver {
         let known = Peer::new(&io, identity, attempt);
         let (peer, account) = self.drive(|state, now| {
             let peer = state.node().handle_connected(now, origin);
+            if !is_local {
+                state.node().set_remote(peer);
+            }
+            if is_page {
+                state.node().set_page(peer);
+            }
             state.connections.insert(peer, known);
             (peer, state.node().account(peer).cloned())
         });

@@ -79,8 +79,8 @@ impl State {
                 let value = self.endpoint.node().policy_value(&request.running);
                 let user = self.endpoint.node().requesting_user(&request.running);
                 let request = self.serving.add_request(now, request);
-                if let Some(user) = user {
-                    request.0.set_user(user.clone());
+                if let Some(user) = user.and_then(nacp_link::User::id) {
+                    request.0.set_user(user);
                 }
                 if let Some(value) = value {
                     request.0.attach(value);

@@ -1,14 +1,24 @@
-use nacp_jobs::Failure;
+use std::any::type_name;
+use std::borrow::Cow;
+use std::error::Error;
+
+use nacp_jobs::{Failure, Interrupted};
 use nacp_link::{ANSWER_LOST, Answer};
 use nacp_proto::{Payload, PayloadError, Text};
 
 use super::request::Rejection;
+use super::stream::StreamError;
 
 /// An error that a handler returns to its caller.
 ///
 /// `?` converts any [`std::error::Error`], string or `anyhow` error into this type, which therefore
-/// cannot implement `Error` itself. The caller receives the message and its source chain, so keep
-/// secrets out of both. To send more than text, use [`typed`](Self::typed) or [`forward`](Self::forward).
+/// cannot implement `Error` itself.
+///
+/// A string and the text of a constructor reach every caller. Any other error that `?` converts is *internal*, since it may quote a
+/// database's URL or another user's data. It is logged with its sources and a random id. A caller with a principal, a stranger, a page
+/// and an HTTP client get only that id, unless they may control every job.
+///
+/// To send more than text, use [`typed`](Self::typed) or [`forward`](Self::forward).
 #[derive(Clone)]
 pub struct HandlerError {
     answer: Answer,
@@ -101,7 +111,7 @@ impl HandlerError {
     }
 }
 
-impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for HandlerError {
+impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for HandlerError {
     fn from(error: E) -> Self {
         let error = error.into();
         let mut text = error.to_string();
@@ -115,11 +125,40 @@ impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for HandlerError
             }
             source = cause.source();
         }
-        Self::failed(text)
+        // `TypeId` would need `E: 'static`, which a borrowed string is not.
+        let strings = [
+            type_name::<String>(),
+            type_name::<&str>(),
+            type_name::<Cow<'_, str>>(),
+        ];
+        if strings.contains(&type_name::<E>()) || is_callers_doing(&*error) {
+            return Self::failed(text);
+        }
+        let id = error_id();
+        tracing::error!(error_id = %id, error = Failure::redact(&text), "a handler failed");
+        let mut failure = Failure::new(text);
+        failure.error_id = Some(id);
+        Self::of(failure.failed())
     }
 }
 
-/// Shows the message that the caller receives.
+/// Returns whether an error only says that the job was stopped, or what its caller did to a stream.
+fn is_callers_doing(error: &(dyn Error + 'static)) -> bool {
+    let stream = error.downcast_ref::<StreamError>();
+    error.is::<Interrupted>()
+        || stream.is_some_and(|it| !matches!(it, StreamError::Job(_) | StreamError::Source(_)))
+}
+
+/// Returns an id by which a caller's error is found in the log.
+pub(crate) fn error_id() -> Text {
+    // The id is no secret, so a repeated one does little harm.
+    Text::format(format_args!(
+        "{:016x}",
+        getrandom::u64().unwrap_or_default()
+    ))
+}
+
+/// Shows the whole message, even an internal one.
 impl std::fmt::Display for HandlerError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         std::fmt::Display::fmt(&Rejection::from(self.clone()), f)

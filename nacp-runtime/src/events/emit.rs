@@ -75,6 +75,10 @@ impl Driver {
         let (mut waiting, mut result) = (Vec::new(), Ok(()));
         let hits = self.feed(Flush::Later, |state, now| {
             let (node, remotes) = (state.endpoint.node_mut(), &mut state.observers.remotes);
+            if !node.is_addressable(app) {
+                result = Err(Undelivered::UnverifiedId);
+                return 0;
+            }
             let must_wait = node.link_state(app) != Some(LinkState::Online)
                 || state.pending.senders.len(app) > 0;
             remotes.each_hit_of(app, &name, |subscription| {

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use nacp_link::{PolicyValue, Terms, Verdict as Decision};
+use nacp_link::{PolicyValue, Role, Terms, Verdict as Decision};
+use nacp_proto::AppId;
 use tokio::runtime::Handle;
 
 use crate::clock::{now, wall_clock_at};
@@ -19,9 +20,37 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Admits the app. Use `From` for any other [`Decision`].
+    /// Admits the app. Unless it gets a [principal](Self::principal), its user is its app id, which the policy must have verified.
+    ///
+    /// Use `From` for any other [`Decision`].
     pub fn admit() -> Self {
         Decision::Admit.into()
+    }
+
+    /// Admits an app of which nothing is known. It may call and run, but lists and controls only the jobs that it waits for. All
+    /// strangers share one set of idempotency keys, so theirs must be random.
+    #[doc(alias("guest", "anonymous"))]
+    pub fn stranger() -> Self {
+        Self::with_role(Role::Stranger)
+    }
+
+    /// Admits the app as the local user.
+    #[doc(hidden)]
+    pub fn local() -> Self {
+        Self::with_role(Role::Local)
+    }
+
+    fn with_role(role: Role) -> Self {
+        let mut admission = Self::admit();
+        admission.terms.role = role;
+        admission
+    }
+
+    /// Lets the app share its jobs and keys with the others that have this owner, such as the prefix whose credential it has shown.
+    #[doc(hidden)]
+    pub fn owner(mut self, owner: AppId) -> Self {
+        self.terms.owner = Some(owner);
+        self
     }
 
     /// Refuses the app, after a delay that slows down guessing. The delay grows with each refusal of the app's address, up to 5 s.
@@ -50,10 +79,19 @@ impl Admission {
     /// Names the user or account that the app acts for. It must not be a secret.
     ///
     /// If the app returns as another principal, or gains or loses one, its link is dropped first, with its backlog and running
-    /// requests. A connection that this node dials has no principal. Permissions and keyed jobs go by the principal only with
-    /// `isolate_users`, and otherwise by the app id, which a client chooses.
+    /// requests. A connection that this node dials has no principal. The principal `ann` owns jobs and keys as `user:ann`, and rights
+    /// use that name. It may have 250 bytes.
+    ///
+    /// The client still chooses its app id. So this app can send it requests and notifies only if that id ends in at least 12 hex
+    /// digits, lies under the principal's name as `ann/phone` does, or is [verified](Self::verified_id).
     pub fn principal(mut self, principal: impl AsRef<str>) -> Self {
         self.terms.principal = Some(principal.as_ref().into());
+        self
+    }
+
+    /// States that the policy has checked that the app id belongs to the [principal](Self::principal), so that this app may address it.
+    pub const fn verified_id(mut self) -> Self {
+        self.terms.is_id_verified = true;
         self
     }
 

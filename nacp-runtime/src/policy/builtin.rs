@@ -21,10 +21,6 @@ impl RegisterPolicy for Certificates {
         let has = |app: &AppId| names.contains(app).then_some(());
         admit_if(applicant.app.lookup(has).is_some())
     }
-
-    fn sets_terms(&self) -> bool {
-        false
-    }
 }
 
 /// Authenticates apps on Unix sockets by the user id of their process.
@@ -47,10 +43,6 @@ impl RegisterPolicy for Users {
     async fn decide(&self, applicant: &Applicant) -> Admission {
         let user = applicant.app.lookup(|app| self.users.get(app));
         admit_if(user.is_some() && user == applicant.proof.user.as_ref())
-    }
-
-    fn sets_terms(&self) -> bool {
-        false
     }
 }
 
@@ -84,9 +76,5 @@ impl RegisterPolicy for Allowlist {
     async fn decide(&self, applicant: &Applicant) -> Admission {
         let has = |app: &AppId| self.apps.contains(app).then_some(());
         admit_if(applicant.app.lookup(has).is_some())
-    }
-
-    fn sets_terms(&self) -> bool {
-        false
     }
 }

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use nacp_link::{JobAccess, Rights, Wish};
-use nacp_proto::{AppId, Text};
+use nacp_proto::AppId;
 
 /// Wraps permissions so that a panic denies the action. They run under the driver's lock, which a panic must not unwind through.
 pub fn deny_on_panic(rights: impl Rights) -> impl Rights {
@@ -22,21 +22,16 @@ impl<R: Rights> Rights for DenyOnPanic<R> {
     }
 
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-        // Without its scope, a key could name another app's job.
+        // Under another owner, a key would run again.
         let ruling = || {
-            self.0.key_scope(app, access.name);
+            self.0.owner(app);
             self.0.allow_job(app, access)
         };
         catch_unwind(AssertUnwindSafe(ruling)).unwrap_or(Some(false))
     }
 
-    fn key_scope(&self, app: &AppId, job: &str) -> Option<Text> {
-        catch_unwind(AssertUnwindSafe(|| self.0.key_scope(app, job)))
-            .unwrap_or_else(|_| Some(app.as_str().into()))
-    }
-
-    fn principal(&self, app: &AppId) -> Option<AppId> {
-        catch_unwind(AssertUnwindSafe(|| self.0.principal(app))).unwrap_or(None)
+    fn owner(&self, app: &AppId) -> Option<AppId> {
+        catch_unwind(AssertUnwindSafe(|| self.0.owner(app))).unwrap_or(None)
     }
 
     fn max_priority(&self, app: &AppId, job: &str) -> Option<i32> {

@@ -230,8 +230,9 @@ pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Answer {
         .copied()
         .or_else(owned)
         .unwrap_or("no message");
-    tracing::error!(message = %text, "a handler panicked");
-    Failure::new(format!("the handler panicked: {text}"))
+    let id = crate::error::handler::error_id();
+    tracing::error!(error_id = %id, panic = text, "a handler panicked");
+    Failure::new(format!("the handler panicked: internal error {id}"))
         .of_kind(Failure::PANICKED)
         .failed()
 }

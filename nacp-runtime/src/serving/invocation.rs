@@ -49,7 +49,7 @@ impl Invocation {
         &self.run.from
     }
 
-    /// Returns the user that sent the request, if the app isolates its users.
+    /// Returns the verified user that sent the request.
     pub fn user(&self) -> Option<UserId> {
         self.run.input.lock().middleware.as_ref()?.user.clone()
     }
@@ -207,7 +207,9 @@ impl Invocation {
             .command(|state, now, token| match &self.run.owner {
                 Owner::Node(request) => {
                     state.serving.remove_request(request);
-                    state.node().respond(now, request, answer, Some(token));
+                    state
+                        .endpoint
+                        .respond_to_call(now, request, answer, Some(token));
                 }
                 Owner::Worker(job) => {
                     state

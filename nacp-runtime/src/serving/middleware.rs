@@ -135,7 +135,7 @@ impl Incoming {
             .push(Arc::new(value));
     }
 
-    /// Returns the user that sent the request, if the app isolates its users.
+    /// Returns the verified user that sent the request, as `ctx.user()` does.
     pub fn user(&self) -> Option<nacp_link::UserId> {
         self.invocation.user()
     }

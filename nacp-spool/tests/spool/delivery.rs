@@ -315,7 +315,7 @@ async fn a_record_is_delivered_although_the_user_of_its_device_has_changed() {
     let site = Site::new().await;
     let serve = async |user| {
         let policy = move |_| std::future::ready(nacp::auth::Admission::admit().principal(user));
-        let server = site.server("control").policy_with(policy).isolate_users();
+        let server = site.server("control").policy_with(policy);
         server.listen("here").start().await.unwrap()
     };
     let (server, spool) = (serve("ann").await, site.open().await);

@@ -168,7 +168,6 @@ impl Site {
             .handlers(store.clone().into_handlers())
             .tls(self.authority.tls("shop"))
             .policy_with(move |applicant| ready(sessions.admit(&applicant)))
-            .isolate_users()
             .rights(grants.clone())
     }
 

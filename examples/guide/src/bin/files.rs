@@ -70,7 +70,6 @@ async fn serve(address: &str, secret: &str) -> anyhow::Result<()> {
     let store = NApp::builder("store")
         .handlers(Memory::default().into_handlers())
         .policy(Secrets::new([(AppId::new("ada")?, secret)]))
-        .isolate_users()
         .listen(address)
         .start()
         .await?;

@@ -26,7 +26,6 @@ async fn statement(ctx: JobContext, (): ()) -> Result<String, HandlerError> {
 async fn main() -> anyhow::Result<()> {
     let bank = NApp::builder("bank")
         .policy_with(session)
-        .isolate_users()
         .job("statement", statement)
         .listen("127.0.0.1:0")
         .start()

@@ -19,7 +19,6 @@ async fn main() -> anyhow::Result<()> {
     let vault = NApp::builder("vault")
         .tls(Tls::from_folder(".", "vault"))
         .policy(Certificates)
-        .isolate_users()
         .rights(grants)
         .listen(address)
         .ability("read", async |(): ()| Ok::<_, HandlerError>("42 coins"))

@@ -163,10 +163,7 @@ impl Call {
     /// Returns whether the id of the worker that the dispatcher has chosen has passed to a user that must not get the job.
     pub(super) fn has_lost_permitted_worker(&self, io: &mut Io) -> bool {
         let Request { to, target, .. } = &self.submission.request;
-        self.is_dispatched()
-            && io.node.isolates_users()
-            && io.is_online(to)
-            && !io.may_offer(to, target, false)
+        self.is_dispatched() && io.is_online(to) && !io.may_offer(to, target)
     }
 
     /// Returns whether the link must not replay the request to another instance of the worker.

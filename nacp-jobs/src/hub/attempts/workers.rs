@@ -29,6 +29,8 @@ pub(in crate::hub) struct Worker {
     /// Whether it has listed its attempts since anything happened that can leave one behind.
     pub(in crate::hub) is_synced: bool,
     pub(in crate::hub) is_accepting: bool,
+    /// Whether it has been logged that it denies this hub its attempts.
+    pub(in crate::hub) has_refused: bool,
     pub(in crate::hub) silent_ticks: u32,
     /// Its link's activity at the last tick.
     pub(in crate::hub) activity: Option<u64>,

@@ -11,24 +11,21 @@ use super::{Catalog, Departure, Job};
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
 use crate::ids::JobId;
-use crate::io::Io;
-use crate::owner::access;
 
 impl Catalog {
     /// Counts the outcomes of a stored segment. `expiry` gets the boot and the date at which one finished.
     pub(in crate::hub) fn restore_outcomes(
         &mut self,
-        io: &Io,
         segment: &mut Segment,
         expiry: impl Fn(u32, u64) -> u64,
     ) -> PastAttempts {
-        let attempts = segment.activate_stored(expiry, |caller| access::principal(io, caller));
+        let attempts = segment.activate_stored(expiry);
         let mut members: Vec<_> = segment.members().collect();
-        members.sort_by_key(|it| it.stub().owner);
-        for run in members.chunk_by(|a, b| a.stub().owner == b.stub().owner) {
+        members.sort_by_key(|it| it.stub().class);
+        for run in members.chunk_by(|a, b| a.stub().class == b.stub().class) {
             let stubs = run.iter().map(|it| it.stub());
             let outcomes = stubs.map(|stub| ((stub.deadline, stub.job), stub.bytes));
-            self.outcomes.extend(run[0].share(), outcomes);
+            self.outcomes.extend(run[0].outline().scope, outcomes);
         }
         attempts
     }
@@ -76,10 +73,7 @@ impl Catalog {
             records.filter_map(|(id, job)| Some((*id, &job.record, job.state.verdict()?)));
         let mut segment = Segment::new(&records.collect::<Vec<_>>(), attempt_key);
         let stubs = segment.encode_stubs();
-        let terms = jobs
-            .iter()
-            .map(|(id, job)| (job.age(*id).0, job.share.as_deref().cloned()));
-        segment.activate(terms);
+        segment.activate(jobs.iter().map(|(id, job)| job.age(*id).0));
         self.archive.push(number, segment);
         for (id, job) in jobs {
             self.by_key.remove(&job.record.job_key(), id);
@@ -114,7 +108,6 @@ impl Catalog {
         let stub = member.stub();
         job.record.is_fresh = std::array::from_fn(|field| stub.fresh_fields & 1 << field != 0);
         (job.deadline, job.bytes) = (Some(stub.deadline), stub.bytes);
-        job.share = member.share().cloned().map(Box::new);
         self.fetched.insert(id, job);
         Ok(())
     }
@@ -151,7 +144,7 @@ impl Catalog {
             member.class().verdict.stage(),
         );
         self.outcomes
-            .remove(member.share(), (stub.deadline, id), stub.bytes);
+            .remove(outline.scope, (stub.deadline, id), stub.bytes);
         self.batches.shift(id, outline, Some(stage), None);
         self.dates.remove(id, outline.since);
         if let Some(queue) = self.queues.get_mut(outline.name) {

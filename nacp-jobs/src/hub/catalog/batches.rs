@@ -11,6 +11,7 @@ use super::merge::merge;
 use super::stub::Outline;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
+use crate::owner::scope;
 use crate::owner::set::JobSet;
 use crate::wire::history::JobStage;
 pub(in crate::hub) use remembering::{Departure, Vacancy};
@@ -169,7 +170,7 @@ impl Batches {
                 self.remove_if_unused(&group);
             }
             let scoped = (group.batch, group.scope);
-            if to.is_none() || (has_ended && self.waiting.contains_key(&scoped)) {
+            if to.is_none() || (has_ended && self.is_waited_for(&scoped)) {
                 self.changed.insert(scoped);
             }
         }
@@ -221,24 +222,42 @@ impl Batches {
     /// Returns whether a job waits for one of this record's batches.
     pub(in crate::hub) fn is_awaited(&self, record: &Record) -> bool {
         let mut batches = record.batches().iter();
-        batches.any(|batch| {
-            self.waiting
-                .contains_key(&(batch.clone(), record.scope.clone()))
-        })
+        batches.any(|batch| self.is_waited_for(&(batch.clone(), record.scope.clone())))
+    }
+
+    fn is_waited_for(&self, scoped: &Scoped) -> bool {
+        self.waiting.contains_key(scoped)
+            || self.heirs(scoped).any(|it| self.waiting.contains_key(it))
+    }
+
+    /// Returns the other scopes whose jobs depend on this part of a batch, since it has an [earlier scope](scope).
+    fn heirs<'a>(&'a self, (batch, scope): &'a Scoped) -> impl Iterator<Item = &'a Scoped> {
+        let is_earlier = scope::is_earlier(scope.as_ref());
+        let later = is_earlier.then(|| self.dependents.range((batch.clone(), None)..));
+        let named = later
+            .into_iter()
+            .flatten()
+            .map(|(it, _)| it)
+            .take_while(move |it| it.0 == *batch);
+        named.filter(move |it| it.1 != *scope && scope::includes(it.1.as_ref(), scope.as_ref()))
     }
 
     /// As [`is_awaited`](Self::is_awaited), or a job would wait again after a crash.
     pub(in crate::hub) fn is_awaited_in_store(&self, record: &Record) -> bool {
         let has_released = |batch: &Text| {
-            let at = |id| ((batch.clone(), record.scope.clone()), JobId(id));
-            self.released.range(at(0)..=at(u64::MAX)).next().is_some()
+            let own = (batch.clone(), record.scope.clone());
+            self.heirs(&own).chain([&own]).any(|scoped| {
+                let at = |id| (scoped.clone(), JobId(id));
+                self.released.range(at(0)..=at(u64::MAX)).next().is_some()
+            })
         };
         self.is_awaited(record) || record.batches().iter().any(has_released)
     }
 
     /// Returns whether a job waits for this batch, or would after a retry.
     pub(in crate::hub) fn is_depended_on(&self, batch: &Text, scope: Option<&Text>) -> bool {
-        (self.dependents).contains_key(&(batch.clone(), scope.cloned()))
+        let scoped = (batch.clone(), scope.cloned());
+        self.dependents.contains_key(&scoped) || self.heirs(&scoped).next().is_some()
     }
 
     pub(in crate::hub) fn has_dependents(&self) -> bool {
@@ -277,6 +296,8 @@ impl Batches {
     /// Returns what the changes so far have led to. A job that it returns no longer counts as waiting.
     pub(in crate::hub) fn poll(&mut self) -> Option<BatchEvent> {
         while let Some(scoped) = self.changed.pop_first() {
+            let heirs = Vec::from_iter(self.heirs(&scoped).cloned());
+            self.changed.extend(heirs);
             let first = self.waiting.get(&scoped).and_then(BTreeSet::first).copied();
             let event = match first {
                 Some(job) => self.release(&scoped, job).inspect(|_| {
@@ -304,13 +325,14 @@ impl Batches {
         Some(BatchEvent::Ended(id, ending))
     }
 
+    /// Returns the parts of a batch that a job of this scope waits for.
     pub(in crate::hub) fn in_scope(
         &self,
         batch: &str,
         scope: Option<&Text>,
     ) -> impl Iterator<Item = (&Group, &Members)> {
         let groups = self.named(batch);
-        groups.filter(move |(group, _)| group.scope.as_ref() == scope)
+        groups.filter(move |(group, _)| scope::includes(scope, group.scope.as_ref()))
     }
 
     pub(in crate::hub) fn named(&self, batch: &str) -> impl Iterator<Item = (&Group, &Members)> {

@@ -1,9 +1,11 @@
 //! Finds a job by its key or its id. Only its record shows whether an archived job is the one, so a lookup may have to wait.
 
-use nacp_proto::MessageId;
+use nacp_proto::{AppId, MessageId};
 
 use super::{Catalog, Job};
 use crate::ids::{JobId, JobKey};
+use crate::io::Io;
+use crate::owner::access;
 
 /// The archived jobs whose records must be read before a lookup can be answered. There is at least one.
 #[derive(Debug)]
@@ -34,6 +36,29 @@ impl Catalog {
         }
     }
 
+    /// Returns the job that an app's key names, in its own scope or else in an earlier one.
+    pub(in crate::hub) fn find_for(&self, io: &Io, app: &AppId, own: &JobKey) -> Lookup<'_> {
+        let mut found = self.meanings(io, app, own).map(|key| self.find(&key));
+        found.find_map(Result::transpose).transpose()
+    }
+
+    /// Returns the keys that an app's key may stand for. A new one usually has no job in any scope, and so none.
+    fn meanings<'a>(
+        &self,
+        io: &Io,
+        app: &AppId,
+        own: &'a JobKey,
+    ) -> impl Iterator<Item = JobKey> + use<'a> {
+        let mut holders = self
+            .by_key
+            .candidates(&own.key)
+            .chain(self.archive.with_key(&own.key));
+        let earlier = holders.next().map(|_| access::earlier_keys(io, app, own));
+        earlier
+            .into_iter()
+            .flat_map(|keys| std::iter::once(own.clone()).chain(keys))
+    }
+
     pub(in crate::hub) fn find_id(&self, id: &MessageId) -> Lookup<'_> {
         let archived = self.archive.with_id(id);
         let jobs = self.find_unarchived(id).into_iter().chain(archived);
@@ -51,14 +76,17 @@ impl Catalog {
             || (!self.archive.is_empty() && self.archive.may_have_id(id))
     }
 
-    /// Fails unless [`find`](Self::find) can answer for all these keys, so that they share one read.
+    /// Fails unless [`find_for`](Self::find_for) can answer for all these keys, so that they share one read.
     pub(in crate::hub) fn require_keys(
         &self,
+        io: &Io,
+        app: &AppId,
         keys: impl Iterator<Item = JobKey>,
     ) -> Result<(), Unread> {
         if self.archive.is_empty() {
             return Ok(());
         }
+        let keys = keys.flat_map(|own| Vec::from_iter(self.meanings(io, app, &own)));
         self.require(keys.flat_map(|key| self.archive.with_job_key(&key)))
     }
 

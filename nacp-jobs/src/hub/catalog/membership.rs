@@ -6,18 +6,12 @@ use super::losses::Standing;
 use super::stub::hash_job_key;
 use super::{Catalog, Departure, Group, Outline, groups_of, outline};
 use crate::ids::JobId;
-use crate::io::Io;
 
 impl Catalog {
     /// Replaces a job's batches. Returns those that it leaves, which have lost it.
-    pub(in crate::hub) fn set_batches(
-        &mut self,
-        io: &Io,
-        id: JobId,
-        batches: Box<[Text]>,
-    ) -> Vec<Group> {
+    pub(in crate::hub) fn set_batches(&mut self, id: JobId, batches: Box<[Text]>) -> Vec<Group> {
         let left = self.leave(id, &batches, Departure::Lost);
-        self.reindex(io, id, |record| {
+        self.reindex(id, |record| {
             record.plan.get_or_insert_default().batches = batches
         });
         left

@@ -38,8 +38,6 @@ pub(in crate::hub) struct Segment {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Tables {
     classes: Vec<Class>,
-    /// The callers until the segment is [activated](Segment::activate), and then their shares, which permissions decide.
-    owners: Vec<Option<AppId>>,
     /// By stub, those that differ from their jobs' numbers.
     orders: Vec<(u16, u64)>,
     attempts: PastAttempts,
@@ -60,7 +58,7 @@ impl Segment {
         jobs: &[(JobId, &Record, Verdict)],
         attempt_key: impl Fn(JobId, &Record, u32) -> Text,
     ) -> Self {
-        let (mut classes, mut owners) = (Interner::new(), Interner::new());
+        let mut classes = Interner::new();
         let (mut tables, mut members) = (Tables::default(), [0; _]);
         let stubs = jobs
             .iter()
@@ -74,10 +72,10 @@ impl Segment {
                     .attempts
                     .add(id, record, |number| attempt_key(id, record, number));
                 let class = classes.index(Class::of(record, verdict));
-                Stub::new(id, record, class, owners.index(Some(record.from.clone())))
+                Stub::new(id, record, class)
             });
         let stubs = stubs.collect();
-        (tables.classes, tables.owners) = (classes.into_values(), owners.into_values());
+        tables.classes = classes.into_values();
         Self {
             stubs,
             members,
@@ -90,7 +88,7 @@ impl Segment {
     pub(in crate::hub) fn decode(stubs: &Payload, members: &Payload) -> Option<Self> {
         let bytes = stubs.as_byte_string()?;
         let (count, rest) = verified(&bytes)?.split_first_chunk()?;
-        let count = Some(u16::from_le_bytes(*count).into()).filter(|it| *it <= CAPACITY)?;
+        let count = Some(usize::from(u16::from_le_bytes(*count))).filter(|it| *it <= CAPACITY)?;
         let (rows, tables) = rest.split_at_checked(count * Stub::STORED_BYTES)?;
         let mut segment = Self {
             stubs: rows.as_chunks().0.iter().map(Stub::read).collect(),
@@ -102,16 +100,10 @@ impl Segment {
                 .ok()?,
         };
         segment.len = segment.members().count();
-        let Tables {
-            classes, owners, ..
-        } = &segment.tables;
-        let is_valid = |stub: &Stub| {
-            usize::from(stub.class) < classes.len()
-                && usize::from(stub.owner) < owners.len()
-                && stub.bytes <= MAX_JOB_BYTES
-        };
-        (segment.len > 0 && owners.len() <= count && segment.stubs.iter().all(is_valid))
-            .then_some(segment)
+        let classes = segment.tables.classes.len();
+        let is_valid =
+            |stub: &Stub| usize::from(stub.class) < classes && stub.bytes <= MAX_JOB_BYTES;
+        (segment.len > 0 && segment.stubs.iter().all(is_valid)).then_some(segment)
     }
 
     /// Call it before [`activate`](Self::activate).
@@ -129,36 +121,25 @@ impl Segment {
         with_checksum(self.members.to_vec())
     }
 
-    /// Gives each stub of a new segment its expiry and its share in this run of the hub.
-    pub(super) fn activate(&mut self, terms: impl Iterator<Item = (u64, Option<AppId>)>) {
-        let mut shares = Interner::new();
-        for (stub, (deadline, share)) in self.stubs.iter_mut().zip(terms) {
-            (stub.deadline, stub.owner) = (deadline, shares.index(share));
+    /// Gives each stub of a new segment its expiry in this run of the hub.
+    pub(super) fn activate(&mut self, deadlines: impl Iterator<Item = u64>) {
+        for (stub, deadline) in self.stubs.iter_mut().zip(deadlines) {
+            stub.deadline = deadline;
         }
-        self.tables.owners = shares.into_values();
         self.tables.attempts = PastAttempts::default();
     }
 
-    /// The same for a stored segment. `expiry` gets the boot and the date at which a job finished, and `share` its caller.
-    pub(super) fn activate_stored(
-        &mut self,
-        expiry: impl Fn(u32, u64) -> u64,
-        share: impl Fn(&AppId) -> Option<AppId>,
-    ) -> PastAttempts {
-        let (tables, mut shares) = (&mut self.tables, Interner::new());
-        let callers = tables.owners.iter().map(Option::as_ref);
-        let owners: Vec<_> = callers
-            .map(|it| shares.index(it.and_then(&share)))
-            .collect();
+    /// The same for a stored segment. `expiry` gets the boot and the date at which a job finished.
+    pub(super) fn activate_stored(&mut self, expiry: impl Fn(u32, u64) -> u64) -> PastAttempts {
+        let tables = &mut self.tables;
         let ended_together = |a: &Stub, b: &Stub| (a.class, a.deadline) == (b.class, b.deadline);
         for run in self.stubs.chunk_by_mut(ended_together) {
             let boot = tables.classes[usize::from(run[0].class)].boot;
             let deadline = expiry(boot, run[0].deadline);
             for stub in run {
-                (stub.deadline, stub.owner) = (deadline, owners[usize::from(stub.owner)]);
+                stub.deadline = deadline;
             }
         }
-        tables.owners = shares.into_values();
         std::mem::take(&mut tables.attempts)
     }
 
@@ -213,10 +194,6 @@ impl<'a> Member<'a> {
 
     pub(super) fn class(self) -> &'a Class {
         &self.segment.tables.classes[usize::from(self.stub().class)]
-    }
-
-    pub(super) fn share(self) -> Option<&'a AppId> {
-        self.segment.tables.owners[usize::from(self.stub().owner)].as_ref()
     }
 
     pub(super) fn outline(self) -> Outline<'a> {

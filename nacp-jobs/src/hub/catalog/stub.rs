@@ -20,9 +20,8 @@ pub(in crate::hub) struct Stub {
     /// When it expires. In the store, and until the hub has started, it is the date at which the job finished.
     pub(super) deadline: u64,
     pub(super) bytes: u64,
-    /// Indexes into the tables of its segment.
+    /// An index into its segment's table.
     pub(super) class: u16,
-    pub(super) owner: u16,
     /// One bit for each field that has a value, and for each that this run of the hub has written.
     pub(in crate::hub) fields: u8,
     pub(super) fresh_fields: u8,
@@ -81,7 +80,7 @@ impl Stub {
     /// Six numbers, the key's hashes, two indexes and two bytes, all little-endian.
     pub(super) const STORED_BYTES: usize = 62;
 
-    pub(super) fn new(job: JobId, record: &Record, class: u16, owner: u16) -> Self {
+    pub(super) fn new(job: JobId, record: &Record, class: u16) -> Self {
         let bits = |flags: [bool; 5]| flags.iter().rfold(0, |bits, it| bits << 1 | u8::from(*it));
         Self {
             job,
@@ -92,7 +91,6 @@ impl Stub {
             deadline: record.at.unwrap_or(0),
             bytes: record.bytes(),
             class,
-            owner,
             fields: bits(record.sizes.map(|size| size > 0)),
             fresh_fields: bits(record.is_fresh),
             chunks: record.chunks.unwrap_or_default().0,
@@ -116,11 +114,8 @@ impl Stub {
         ];
         bytes.extend(numbers.map(u64::to_le_bytes).as_flattened());
         bytes.extend(self.key_hash.map(u32::to_le_bytes).as_flattened());
-        bytes.extend(
-            [self.class, self.owner]
-                .map(u16::to_le_bytes)
-                .as_flattened(),
-        );
+        // Formats 5 and 6 have the index of its caller in the second place.
+        bytes.extend([self.class, 0].map(u16::to_le_bytes).as_flattened());
         bytes.extend([self.fields, self.chunks]);
     }
 
@@ -136,7 +131,6 @@ impl Stub {
             bytes: number(40),
             key_hash: [number(48) as u32, (number(48) >> 32) as u32],
             class: index(56),
-            owner: index(58),
             fields: row[60],
             fresh_fields: 0,
             chunks: row[61],

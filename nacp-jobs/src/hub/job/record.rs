@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use nacp_link::{Answer, JobAccess, JobAction};
+use nacp_link::Answer;
 use nacp_proto::{AppId, MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,7 @@ use super::reservation::Reservation;
 use crate::failure::Failure;
 use crate::hub::scheduler::{Needs, Ticket};
 use crate::ids::{JobId, JobKey};
+use crate::owner::access::{self, Subject};
 use crate::owner::digest::Digest;
 use crate::owner::record::{SubmissionId, is_default};
 use crate::wire::history::{AttemptEnd, AttemptInfo, JobStage};
@@ -23,6 +24,7 @@ const HISTORY: usize = 10;
 const SMALL_ARGUMENT: u64 = 1024;
 
 const MAX_ERROR_BYTES: usize = 512;
+const MAX_ERROR_ID_BYTES: usize = 64;
 
 /// The values of a job, which stay in the store until they are needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,6 +135,9 @@ pub(in crate::hub) struct Operators {
 pub(in crate::hub) struct Error {
     pub(in crate::hub) why: Text,
     pub(in crate::hub) text: String,
+    /// Set if the text is internal.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(in crate::hub) id: Option<String>,
     /// Whether an unmarked request may replace the outcome.
     pub(in crate::hub) is_reported: bool,
 }
@@ -218,8 +223,18 @@ impl Record {
         self.size(Field::Argument) <= SMALL_ARGUMENT || !self.batches().is_empty()
     }
 
-    pub(in crate::hub) fn access(&self, action: JobAction) -> JobAccess<'_> {
-        JobAccess::new(action, &self.name, Some(&self.key), Some(&self.from))
+    pub(in crate::hub) fn subject(&self) -> Subject<'_> {
+        Subject {
+            name: &self.name,
+            key: Some(&self.key),
+            scope: self.scope.as_ref(),
+            from: &self.from,
+        }
+    }
+
+    /// Returns whose `max_jobs_per_caller` it counts against.
+    pub(in crate::hub) fn payer(&self) -> AppId {
+        access::payer(self.scope.as_ref(), &self.from)
     }
 
     pub(in crate::hub) fn priority(&self) -> i32 {
@@ -311,6 +326,7 @@ impl Record {
             ended_at: None,
             end: None,
             error: None,
+            error_id: None,
         };
         self.push_attempt(run, attempt);
         (self.reports, self.pause) = (0, None);
@@ -392,4 +408,12 @@ pub(in crate::hub) fn error_text(answer: &Answer) -> Option<String> {
     let error = Failure::read(answer.payload()).error;
     let text = if error.is_empty() { why } else { &error };
     Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned())
+}
+
+/// Returns the id of an internal error, which a worker chooses.
+pub(in crate::hub) fn error_id(answer: &Answer) -> Option<String> {
+    let id = answer
+        .why()
+        .and_then(|_| Failure::read(answer.payload()).error_id)?;
+    Some(id[..id.floor_char_boundary(MAX_ERROR_ID_BYTES)].to_owned())
 }

@@ -22,7 +22,6 @@ impl Ledger {
     /// Deletes an outcome that a job with these options replaces.
     pub(in crate::hub) fn inherit(
         &mut self,
-        io: &Io,
         id: JobId,
         options: &JobOptions,
     ) -> Result<Inherited, Answer> {
@@ -38,9 +37,9 @@ impl Ledger {
         let mut batches: Box<[Text]> = record.batches().into();
         if let Some(batch) = &options.batch {
             batches = self.with_batch(record, batch);
-            self.catalog.set_batches(io, id, batches.clone());
+            self.catalog.set_batches(id, batches.clone());
         }
-        self.delete(io, id, Departure::Replaced);
+        self.delete(id, Departure::Replaced);
         Ok(Inherited { batches, order })
     }
 
@@ -61,12 +60,12 @@ impl Ledger {
     }
 
     /// Adds a job to a batch that it is not in.
-    pub(in crate::hub) fn join_batch(&mut self, io: &Io, id: JobId, batch: &str) {
+    pub(in crate::hub) fn join_batch(&mut self, id: JobId, batch: &str) {
         let Some(job) = self.catalog.get(id) else {
             return;
         };
         let batches = self.with_batch(&job.record, batch);
-        for group in self.catalog.set_batches(io, id, batches) {
+        for group in self.catalog.set_batches(id, batches) {
             self.store.note_departure(id, group);
         }
         self.save(id);
@@ -89,7 +88,7 @@ impl Ledger {
     }
 
     /// Gives a success that has joined a batch its argument back, from a request with an equal one, unless that would evict another.
-    pub(in crate::hub) fn restore_argument(&mut self, io: &Io, id: JobId, argument: &Payload) {
+    pub(in crate::hub) fn restore_argument(&mut self, id: JobId, argument: &Payload) {
         let lacks_it = self.catalog.get(id).is_some_and(|job| {
             job.state().verdict() == Some(Verdict::Succeeded)
                 && job.record.size(Field::Argument) == 0
@@ -98,7 +97,7 @@ impl Ledger {
             <= self.config.max_result_bytes
             && self.config.check_size("argument", argument.len()).is_ok();
         if lacks_it && fits && self.check_store().is_ok() {
-            self.catalog.reindex(io, id, |record| {
+            self.catalog.reindex(id, |record| {
                 self.store
                     .set(id, record, Field::Argument, Some(argument.clone()));
                 self.store.save(id);
@@ -142,14 +141,14 @@ impl Ledger {
     }
 
     /// Lets a job that is being retried wait for all of its batch, if it can.
-    pub(super) fn renew_age(&mut self, io: &Io, id: JobId) {
+    pub(super) fn renew_age(&mut self, id: JobId) {
         let is_free = |record: &Record| {
             let batch = record.awaited_batch();
             batch.is_some_and(|batch| !self.keeps_age(record, batch))
         };
         if self.record(id).is_some_and(is_free) {
             let order = NonZeroU64::new(self.store.next_job().0);
-            self.change_plan(io, id, &|plan| plan.order = order);
+            self.change_plan(id, &|plan| plan.order = order);
         }
     }
 
@@ -157,7 +156,7 @@ impl Ledger {
     pub(in crate::hub) fn remove_placeholder(&mut self, io: &Io, id: JobId) {
         let job = self.catalog.outline(id).into_iter();
         let groups: Vec<_> = job.flat_map(|(job, _)| groups_of(job)).collect();
-        if let Some(mut job) = self.catalog.remove(io, id, Departure::Withdrawn) {
+        if let Some(mut job) = self.catalog.remove(id, Departure::Withdrawn) {
             self.store.delete(id, &mut job.record);
         }
         for group in groups {

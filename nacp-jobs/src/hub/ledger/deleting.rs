@@ -17,7 +17,7 @@ impl Ledger {
         self.retention.schedule_save(io);
     }
 
-    pub(super) fn delete(&mut self, io: &Io, id: JobId, departure: Departure) {
+    pub(super) fn delete(&mut self, id: JobId, departure: Departure) {
         // A replaced outcome must not leave the store before its replacement is there.
         if departure != Departure::Replaced
             && let Some(location) = Location::find(&self.catalog, id)
@@ -31,27 +31,27 @@ impl Ledger {
         }
         if let Some(stub) = self.catalog.remove_archived(id, departure) {
             self.store.delete_archived(&stub);
-        } else if let Some(mut job) = self.catalog.remove(io, id, departure) {
+        } else if let Some(mut job) = self.catalog.remove(id, departure) {
             self.store.delete(id, &mut job.record);
         }
     }
 
     /// Deletes an outcome for an operator. That is a loss to its batches only while a job waits for one.
-    pub(in crate::hub) fn discard(&mut self, io: &Io, id: JobId) {
+    pub(in crate::hub) fn discard(&mut self, id: JobId) {
         let job = self.catalog.get(id);
         match job.is_some_and(|job| self.catalog.batches().is_awaited_in_store(&job.record)) {
-            true => self.delete(io, id, Departure::Lost),
-            false => self.delete(io, id, Departure::Withdrawn),
+            true => self.delete(id, Departure::Lost),
+            false => self.delete(id, Departure::Withdrawn),
         }
     }
 
     /// Evicts one outcome if a limit is exceeded, and returns whether it has.
-    pub(in crate::hub) fn evict(&mut self, io: &Io) -> bool {
+    pub(in crate::hub) fn evict(&mut self) -> bool {
         let Some((id, limit)) = self.catalog.excess(&self.config) else {
             return false;
         };
         self.retention.note_eviction(limit);
-        self.delete(io, id, Departure::Lost);
+        self.delete(id, Departure::Lost);
         true
     }
 
@@ -63,8 +63,8 @@ impl Ledger {
                 return;
             }
             if let Some((_, id)) = self.catalog.next_expiry().filter(|(at, _)| *at <= now) {
-                self.delete(io, id, Departure::Lost);
-            } else if !self.evict(io) && !self.catalog.batches_mut().expire(now) {
+                self.delete(id, Departure::Lost);
+            } else if !self.evict() && !self.catalog.batches_mut().expire(now) {
                 return;
             }
         }

@@ -29,6 +29,10 @@ impl Ledger {
         jobs.iter().for_each(|id| self.deferred.pin(*id));
         let waiting = Waiting {
             task,
+            caller: match &lane {
+                Lane::App(app) => io.node.caller(app),
+                Lane::Ticks | Lane::Compaction => None,
+            },
             fetch: self.fetch(jobs.clone(), Some(lane.clone())),
             pinned: jobs,
         };

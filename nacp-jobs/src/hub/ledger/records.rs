@@ -11,7 +11,7 @@ use crate::hub::attempts::{Attempt, Draft};
 use crate::hub::catalog::Job;
 use crate::hub::job::blame::{Allowance, Cause, Next, Tally};
 use crate::hub::job::plan::Plan;
-use crate::hub::job::record::{Error, Field, Record, error_text};
+use crate::hub::job::record::{Error, Field, Record, error_id, error_text};
 use crate::hub::job::state::State;
 use crate::hub::pending::{Commit, Read};
 use crate::hub::storage::Store;
@@ -92,7 +92,6 @@ impl Ledger {
     /// Adds a new job, which is accepted once it is committed. `due` ends its delay.
     pub(in crate::hub) fn insert(
         &mut self,
-        io: &Io,
         mut record: Record,
         keyed: &Keyed,
         headers: Option<&Headers>,
@@ -113,13 +112,13 @@ impl Ledger {
         let mut job = Job::new(record);
         job.is_accepted = false;
         self.catalog.index_key(&keyed.key, id);
-        self.catalog.insert(io, id, job, due);
+        self.catalog.insert(id, job, due);
         id
     }
 
-    pub(in crate::hub) fn change_plan(&mut self, io: &Io, id: JobId, change: &dyn Fn(&mut Plan)) {
+    pub(in crate::hub) fn change_plan(&mut self, id: JobId, change: &dyn Fn(&mut Plan)) {
         self.catalog
-            .reindex(io, id, |record| change(record.plan.get_or_insert_default()));
+            .reindex(id, |record| change(record.plan.get_or_insert_default()));
         self.save(id);
     }
 
@@ -151,7 +150,7 @@ impl Ledger {
             (record.stage, record.at) = stored;
             self.store.save(id);
         }
-        self.catalog.set_state(io, id, to, deadline);
+        self.catalog.set_state(id, to, deadline);
     }
 
     /// Moves a job that starts, and its inputs, if the store still gains by that.
@@ -187,6 +186,7 @@ impl Ledger {
         if let Some(last) = record.attempts.last_mut() {
             last.ended_at = Some(date);
             (last.end, last.error) = (Some(cause.end()), error_text(answer));
+            last.error_id = error_id(answer);
         }
         Some(next)
     }
@@ -207,6 +207,7 @@ impl Ledger {
             Box::new(Error {
                 why: Text::new(why),
                 text,
+                id: error_id(answer),
                 is_reported: false,
             })
         });
@@ -226,12 +227,11 @@ impl Ledger {
     /// Prepares a failed or aborted job for a retry. Returns whether it exists.
     pub(in crate::hub) fn clear_outcome(
         &mut self,
-        io: &Io,
         id: JobId,
         by: &AppId,
         from_start: bool,
     ) -> bool {
-        self.renew_age(io, id);
+        self.renew_age(id);
         let Some(job) = self.catalog.get_mut(id) else {
             return false;
         };

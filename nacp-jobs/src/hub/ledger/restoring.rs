@@ -98,19 +98,13 @@ impl Ledger {
     }
 
     /// Adds a stored job, with its [deadline](Self::restored_deadline).
-    pub(in crate::hub) fn restore(
-        &mut self,
-        io: &Io,
-        id: JobId,
-        mut job: Box<Job>,
-        deadline: Option<u64>,
-    ) {
+    pub(in crate::hub) fn restore(&mut self, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
         if let Some(due) = deadline.filter(|_| job.state() == State::Running) {
             job.record.at = Some(self.clock.date_of(due));
             self.store.save(id);
         }
         let deadline = deadline.filter(|_| job.state() != State::Unconfirmed);
-        self.catalog.insert(io, id, job, deadline);
+        self.catalog.insert(id, job, deadline);
     }
 
     /// Counts the outcomes of a stored segment.
@@ -124,7 +118,7 @@ impl Ledger {
             self.clock
                 .after(io, self.retention.remaining(boot, at, date))
         };
-        self.catalog.restore_outcomes(io, segment, expiry)
+        self.catalog.restore_outcomes(segment, expiry)
     }
 
     pub(in crate::hub) fn restore_member(&mut self, member: Member<'_>) {

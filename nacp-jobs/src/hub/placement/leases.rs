@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use nacp_link::{LinkChange, LinkState, Settlement};
-use nacp_proto::{AppId, Text};
+use nacp_proto::{AppId, Outcome, Text};
 
 use super::{Listing, Placement};
 use crate::directory::{Directory, return_time};
-use crate::failure::Failure;
+use crate::failure::{self, Failure};
 use crate::hub::attempts::Kind;
 use crate::hub::config::TICKS;
 use crate::hub::job::state::State;
@@ -46,9 +46,9 @@ impl Placement {
         let declared = member.iter().flat_map(|(_, decl)| &decl.events);
         let (offers, denied): (Vec<_>, Vec<_>) = declared
             .filter(|entry| ledger.catalog().has_name(&entry.name))
-            .partition(|entry| io.may_offer(app, &entry.name, false));
+            .partition(|entry| io.node.may_offer(app, &entry.name));
         if let Some(entry) = denied.first() {
-            tracing::warn!(%app, job = %entry.name, "ignoring a worker that lacks the permission to offer this job");
+            tracing::warn!(%app, job = %entry.name, "ignoring a worker that may not offer this job: grant it `Allowed::offer`, or `offer` in the configuration file");
         }
         if offers.is_empty() && self.attempts.workers.get(app).is_none() {
             return false;
@@ -235,9 +235,16 @@ impl Placement {
             }
         } else if Failure::read(&answered.response.payload).is_temporary() {
             worker.back_off(io, app);
+        } else if matches!(&answered.response.outcome, Outcome::NotOk { why: Some(why) } if why == "forbidden")
+        {
+            // Its jobs would otherwise run without checkpoints, logs or a lease.
+            if !std::mem::replace(&mut worker.has_refused, true) {
+                tracing::warn!(worker = %app, "this worker gets no jobs, since it does not accept this hub: {}", failure::GRANT_ATTEMPTS);
+            }
+            (worker.kind, worker.is_accepting) = (Some(Kind::Leasing), false);
         } else {
             if worker.kind.replace(Kind::Plain) != Some(Kind::Plain) {
-                tracing::warn!(worker = %app, "this worker sends no checkpoints or logs: upgrade it, or let the hub run `NApp.attempt` there");
+                tracing::warn!(worker = %app, "this worker sends no checkpoints or logs, since it does not serve `NApp.attempt`");
             }
             worker.is_accepting = true;
             self.scheduler.set_shared(app, &[]);

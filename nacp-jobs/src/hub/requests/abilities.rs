@@ -63,7 +63,7 @@ impl Hub {
             Ok(Reply::Record(id, is_created)) => {
                 let record = self.ledger.job(id).map(|job| JobRecord {
                     is_created,
-                    ..self.describe_job(io, id, job)
+                    ..self.describe_job(io, app, id, job)
                 });
                 let answer = Answer::ok(encode(&record));
                 self.ledger.after_commit(Commit::Respond(operator, answer));
@@ -227,7 +227,7 @@ impl Hub {
         }
         let bytes = record.size(Field::Argument) as usize;
         self.ledger
-            .check_capacity(&record.from, &record.name, bytes)?;
+            .check_capacity(&record.payer(), &record.name, bytes)?;
         self.ledger.check_revival(id)?;
         self.retry_one(io, id, app, selection.from_start);
         Ok(id)

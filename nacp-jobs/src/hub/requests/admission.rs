@@ -72,7 +72,7 @@ impl Hub {
             }
             None => {
                 options::check_options(io, &self.ledger, from, &keyed.key.name, &keyed.options)?;
-                let found = find_key(&self.ledger, &keyed.key)?;
+                let found = find_key(io, &self.ledger, from, &keyed.key)?;
                 self.admit(io, &origin, &keyed, found)?
             }
         };
@@ -119,7 +119,7 @@ impl Hub {
     ) -> Result<(JobId, bool), Unserved> {
         let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
         let key = access::scoped(io, from, name, key);
-        let found = find_key(&self.ledger, &key)?;
+        let found = find_key(io, &self.ledger, from, &key)?;
         let keyed = detached(io, key, &argument, &JobOptions::default())?;
         let origin = Origin::of(&keyed, from, headers);
         let (id, existed) = self.admit(io, &origin, &keyed, found)?;
@@ -136,7 +136,7 @@ impl Hub {
         argument: &Payload,
         options: &JobOptions,
     ) -> Result<Option<JobId>, Unserved> {
-        let found = find_key(&self.ledger, &key)?;
+        let found = find_key(io, &self.ledger, from, &key)?;
         let mut keyed = detached(io, key, argument, options)?;
         keyed.mode = found.map(|_| Mode::Join);
         let origin = Origin::of(&keyed, from, headers);
@@ -169,7 +169,8 @@ impl Hub {
         let allows = |action| {
             let owner = found.map(|(_, job)| &job.record.from);
             if origin.has_key {
-                return access::allows_by_key(io, origin.from, action, &keyed.key, owner);
+                let key = found.map_or_else(|| keyed.key.clone(), |(_, job)| job.record.job_key());
+                return access::allows_by_key(io, origin.from, action, &key, owner);
             }
             access::may_run(io, origin.from, &keyed.key.name)
                 && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
@@ -185,16 +186,22 @@ impl Hub {
         });
         let replaced = match admission::decide(keyed, found, allows)? {
             Admission::Join(id) | Admission::Read(id) => {
-                self.add_to_batch(io, id, batch);
+                self.add_to_batch(id, batch);
                 if batch.is_some() {
-                    self.ledger.restore_argument(io, id, &keyed.argument);
+                    self.ledger.restore_argument(id, &keyed.argument);
                 }
                 return Ok((id, true));
             }
             Admission::Start(replaced) => replaced.and_then(|id| Some((id, self.ledger.job(id)?))),
         };
+        if origin.has_key {
+            access::check_returns(io, origin.from)?;
+        }
+        let (replaced, earlier) = replacement(io, origin.from, keyed, replaced);
+        let keyed = earlier.as_ref().unwrap_or(keyed);
+        let payer = access::payer(keyed.key.scope.as_ref(), origin.from);
         self.ledger
-            .check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
+            .check_capacity(&payer, &keyed.key.name, keyed.argument.len())?;
         argument::check_depth(&keyed.argument).map_err(|error| failure::bad_argument(&error))?;
         let id = match replaced.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
             // The same work keeps its history.
@@ -205,7 +212,7 @@ impl Hub {
                 }
                 let from_start = keyed.mode == Some(Mode::Retry);
                 self.retry_one(io, id, origin.from, from_start);
-                self.add_to_batch(io, id, batch);
+                self.add_to_batch(id, batch);
                 id
             }
             replaced => {
@@ -215,7 +222,7 @@ impl Hub {
                 }
                 let mut inherited = Inherited::default();
                 if let Some((id, _)) = replaced {
-                    inherited = self.ledger.inherit(io, id, &keyed.options)?;
+                    inherited = self.ledger.inherit(id, &keyed.options)?;
                 }
                 self.create_job(io, origin, keyed, inherited)
             }
@@ -251,7 +258,7 @@ impl Hub {
         } else if early.is_some() {
             (record.stage, record.at) = (JobStage::Delayed, record.start_at());
         }
-        let id = self.ledger.insert(io, record, keyed, origin.headers, due);
+        let id = self.ledger.insert(record, keyed, origin.headers, due);
         if let Some(job) = self.ledger.job(id)
             && job.state() == State::Queued
         {
@@ -281,14 +288,41 @@ impl<'a> Origin<'a> {
     }
 }
 
+/// Decides what becomes of an outcome in an earlier scope (specification, 20.2.6). Returns the outcome to replace, and the submission
+/// if it takes that scope.
+fn replacement<'a>(
+    io: &Io,
+    app: &AppId,
+    keyed: &Keyed,
+    replaced: Option<(JobId, &'a Job)>,
+) -> (Option<(JobId, &'a Job)>, Option<Keyed>) {
+    let Some((_, Job { record, .. })) = replaced.filter(|it| it.1.record.scope != keyed.key.scope)
+    else {
+        return (replaced, None);
+    };
+    // The jobs that wait for its batches look in that scope. But another user's new result must not be found there.
+    if access::allows(io, app, JobAction::Control, record.subject(), false) {
+        let key = record.job_key();
+        (
+            replaced,
+            Some(Keyed {
+                key,
+                ..keyed.clone()
+            }),
+        )
+    } else {
+        (None, None)
+    }
+}
+
 /// Returns the idempotency key of a request for a job.
 pub(super) fn key_of(request: &Requested) -> Text {
     let chosen = request.options.as_ref().and_then(|it| it.key.clone());
     chosen.unwrap_or_else(|| derived_key(&request.from, &request.id))
 }
 
-fn find_key(ledger: &Ledger, key: &JobKey) -> Result<Option<JobId>, Unread> {
-    Ok(ledger.catalog().find(key)?.map(|(id, _)| id))
+fn find_key(io: &Io, ledger: &Ledger, app: &AppId, key: &JobKey) -> Result<Option<JobId>, Unread> {
+    Ok(ledger.catalog().find_for(io, app, key)?.map(|(id, _)| id))
 }
 
 /// Returns an unmarked submission that no request waits for.

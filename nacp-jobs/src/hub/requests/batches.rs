@@ -62,9 +62,11 @@ impl Hub {
         let keys = jobs
             .iter()
             .map_while(|[key, _]| decode::<AddedKey>(key).ok());
-        self.ledger
-            .catalog()
-            .require_keys(keys.map(|it| access::scoped(io, app, name.clone(), it.key().clone())))?;
+        self.ledger.catalog().require_keys(
+            io,
+            app,
+            keys.map(|it| access::scoped(io, app, name.clone(), it.key().clone())),
+        )?;
         let mut added = Added::default();
         for (index, [key, argument]) in jobs.iter().enumerate() {
             let keys = decode(key).map_err(Unserved::from);
@@ -129,7 +131,7 @@ impl Hub {
             values.extend(fields.map(|field| (id, field)));
             let error = record.error.as_ref().filter(|_| is_finished);
             page.jobs.push(JobResult {
-                record: fit_deeper(self.describe_job(io, id, job)),
+                record: fit_deeper(self.describe_job(io, app, id, job)),
                 argument: None,
                 result: None,
                 why: error.map(|error| error.why.to_string()),
@@ -152,6 +154,7 @@ impl Hub {
         let reader = PageReader {
             operator,
             app: app.clone(),
+            is_outsider: io.is_outsider(app),
             page,
         };
         self.ledger.read_page(&values, reader);

@@ -9,7 +9,7 @@ use super::control::Command;
 use crate::failure;
 use crate::hub::Hub;
 use crate::hub::catalog::Unread;
-use crate::hub::deferred::{Lane, Task};
+use crate::hub::deferred::{Lane, Task, Waiting};
 use crate::hub::ledger::Ledger;
 use crate::io::Io;
 use crate::owner::access;
@@ -104,7 +104,7 @@ impl Hub {
             let pinned = waiting.pinned.iter().copied();
             // A fetch reads only so many.
             if self.ledger.catalog().require(pinned).is_ok() {
-                let Err(Unread(jobs)) = self.run_task(io, &waiting.task) else {
+                let Err(Unread(jobs)) = self.run_waiting(io, &waiting) else {
                     self.ledger.unpin(waiting.pinned);
                     continue;
                 };
@@ -121,12 +121,19 @@ impl Hub {
         }
         for (lane, tasks) in self.ledger.take_lanes() {
             for waiting in tasks {
-                match self.run_task(io, &waiting.task) {
+                match self.run_waiting(io, &waiting) {
                     Ok(()) => self.ledger.unpin(waiting.pinned),
                     Err(_) => self.ledger.put_back(io, &lane, waiting),
                 }
             }
         }
+    }
+
+    fn run_waiting(&mut self, io: &mut Io, waiting: &Waiting) -> Result<(), Unread> {
+        let previous = io.node.act_as(waiting.caller.clone());
+        let result = self.run_task(io, &waiting.task);
+        io.node.act_as(previous);
+        result
     }
 
     fn run_task(&mut self, io: &mut Io, task: &Task) -> Result<(), Unread> {
@@ -236,6 +243,6 @@ fn prefetch(io: &Io, ledger: &Ledger, app: &AppId, task: &Task) -> Option<Unread
     };
     ledger
         .catalog()
-        .find(&access::scoped(io, app, name, key))
+        .find_for(io, app, &access::scoped(io, app, name, key))
         .err()
 }

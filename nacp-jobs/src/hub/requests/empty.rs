@@ -9,7 +9,7 @@ use crate::hub::Hub;
 use crate::hub::catalog::Group;
 use crate::hub::deferred::Unserved;
 use crate::io::Io;
-use crate::owner::access;
+use crate::owner::{access, scope};
 use crate::wire::options::JobOptions;
 use crate::wire::{derive_id, encode};
 
@@ -28,8 +28,7 @@ impl Hub {
             return Err(failure::forbidden().into());
         }
         let Some(after) = options.dependency() else {
-            let (batch, scope, name) =
-                (batch.into(), access::key_scope(io, app, name), name.clone());
+            let (batch, scope, name) = (batch.into(), Some(scope::of(io, app)), name.clone());
             self.ledger.keep_empty(io, Group { batch, name, scope });
             return Ok(());
         };
@@ -41,7 +40,7 @@ impl Hub {
         let key = access::scoped(io, app, name.clone(), key.into());
         if let Some(id) = self.submit_new(io, app, None, key, &Payload::null(), &options)? {
             self.ledger
-                .change_plan(io, id, &|plan| plan.is_placeholder = true);
+                .change_plan(id, &|plan| plan.is_placeholder = true);
             self.callers.publish(&self.ledger, id);
         }
         Ok(())

@@ -26,7 +26,7 @@ impl Hub {
     pub(super) fn start_now(&mut self, io: &mut Io, id: JobId) {
         if self.ledger.state(id) == Some(State::Scheduled) {
             let now = self.ledger.clock().certain_date(io.now);
-            self.ledger.change_plan(io, id, &|plan| {
+            self.ledger.change_plan(id, &|plan| {
                 (plan.start_at, plan.is_early, plan.due) = (Some(now), false, None);
             });
             self.callers.publish(&self.ledger, id);
@@ -35,16 +35,16 @@ impl Hub {
     }
 
     /// Adds an existing job to the batch of a request that has found it.
-    pub(super) fn add_to_batch(&mut self, io: &Io, id: JobId, batch: Option<&str>) {
+    pub(super) fn add_to_batch(&mut self, id: JobId, batch: Option<&str>) {
         if let Some((batch, job)) = batch.zip(self.ledger.job(id))
             && !job.record.is_in(batch)
         {
-            self.ledger.join_batch(io, id, batch);
+            self.ledger.join_batch(id, batch);
             self.callers.publish(&self.ledger, id);
         }
     }
 
-    pub(super) fn set_priority(&mut self, io: &Io, id: JobId, priority: i32) {
+    pub(super) fn set_priority(&mut self, id: JobId, priority: i32) {
         let job = self.ledger.job(id);
         let Some(job) = job.filter(|it| it.record.priority() != priority) else {
             return;
@@ -54,7 +54,7 @@ impl Hub {
             self.placement.dequeue(id, &job.record);
         }
         self.ledger
-            .change_plan(io, id, &|plan| plan.priority = priority);
+            .change_plan(id, &|plan| plan.priority = priority);
         self.callers.publish(&self.ledger, id);
         if is_queued && let Some(record) = self.ledger.record(id) {
             self.placement.enqueue(&self.ledger, id, record);

@@ -6,17 +6,18 @@ use std::time::Instant;
 use nacp_link::{Answer, JobAction, RunningId};
 use nacp_proto::AppId;
 
+use crate::failure;
 use crate::hub::Hub;
 use crate::hub::batch::BatchInfo;
 use crate::hub::catalog::{Job, MAX_PAGE, MAX_SCANNED, Order, Unread, history_window};
 use crate::hub::clock::millis;
 use crate::hub::job::state::State;
 use crate::hub::ledger::Ledger;
-use crate::hub::rights::{may_list, may_see};
+use crate::hub::rights::may_see;
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::owner::access;
-use crate::wire::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
+use crate::owner::{access, scope};
+use crate::wire::history::{AttemptInfo, JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
 use crate::wire::status::JobInfo;
 use crate::wire::{self, Holding, Locate, Located};
 
@@ -46,7 +47,7 @@ impl Hub {
         Ok(JobPage {
             jobs: jobs
                 .into_iter()
-                .map(|(id, job)| self.describe_job(io, id, job))
+                .map(|(id, job)| self.describe_job(io, app, id, job))
                 .collect(),
             next,
             is_unknown_name,
@@ -60,7 +61,11 @@ impl Hub {
         let attached = readers.filter(|(_, reader)| reader.from == *app);
         let attached = attached.map(|(_, reader)| reader.job).collect();
         let is_visible = |id| self.allows(io, app, JobAction::Watch, id);
-        let jobs = self.ledger.catalog().unfinished(app, &attached, is_visible);
+        let payer = access::payer(Some(&scope::of(io, app)), app);
+        let jobs = self
+            .ledger
+            .catalog()
+            .unfinished(&payer, &attached, is_visible);
         let now = self.ledger.clock().date(io.now);
         jobs.into_iter()
             .map(|(id, job)| JobInfo {
@@ -68,8 +73,8 @@ impl Hub {
                 name: job.record.name.to_string(),
                 key: Some(job.record.key.clone().into()),
                 from: job.record.from.clone(),
-                user: None,
-                is_of_another_user: false,
+                user: scope::owner(job.record.scope.as_ref()).map(|it| it.as_str().to_owned()),
+                is_of_another_user: !scope::is_reached(io, app, job.record.scope.as_ref()),
                 age_ms: now.saturating_sub(job.record.since),
                 state: job.status().state(),
                 progress: job.record.progress().cloned(),
@@ -117,7 +122,11 @@ impl Hub {
             .collect()
     }
 
-    pub(super) fn describe_job(&self, io: &Io, id: JobId, job: &Job) -> JobRecord {
+    pub(super) fn describe_job(&self, io: &Io, app: &AppId, id: JobId, job: &Job) -> JobRecord {
+        let shown = |text: &String, id: Option<&String>| match id.filter(|_| io.is_outsider(app)) {
+            Some(id) => failure::withheld(id),
+            None => text.clone(),
+        };
         let (record, stage) = (&job.record, job.stage());
         let operators = record.operators.as_deref().cloned().unwrap_or_default();
         JobRecord {
@@ -135,12 +144,19 @@ impl Hub {
                 .error
                 .as_ref()
                 .filter(|_| stage.is_finished())
-                .map(|error| error.text.clone()),
+                .map(|error| shown(&error.text, error.id.as_ref())),
             // Only a first attempt is ever reserved.
             attempts: if record.is_unconfirmed() {
                 Vec::new()
             } else {
-                record.attempts.to_vec()
+                let show = |it: &AttemptInfo| AttemptInfo {
+                    error: it
+                        .error
+                        .as_ref()
+                        .map(|text| shown(text, it.error_id.as_ref())),
+                    ..it.clone()
+                };
+                record.attempts.iter().map(show).collect()
             },
             aborted_by: operators.aborted_by,
             retried_by: operators.retried_by,
@@ -167,13 +183,14 @@ impl Hub {
         let (mut jobs, mut unread) = (Vec::new(), Vec::new());
         for key in keys.iter().take(wire::MAX_LOCATE) {
             let key = access::scoped(io, app, name.clone(), key.clone());
-            let allows = |owner| access::allows_by_key(io, app, JobAction::Watch, &key, owner);
-            let id = match self.ledger.catalog().find(&key) {
-                Ok(found) => {
-                    found.and_then(|(id, job)| allows(Some(&job.record.from)).then_some(id))
-                }
+            let allows =
+                |key: &_, owner| access::allows_by_key(io, app, JobAction::Watch, key, owner);
+            let id = match self.ledger.catalog().find_for(io, app, &key) {
+                Ok(found) => found.and_then(|(id, Job { record, .. })| {
+                    allows(&record.job_key(), Some(&record.from)).then_some(id)
+                }),
                 // While reads fail, the hash must do: a key that seems unknown would run again elsewhere. A stub names no owner.
-                Err(Unread(ids)) if !self.ledger.can_fetch() && allows(None) => {
+                Err(Unread(ids)) if !self.ledger.can_fetch() && allows(&key, None) => {
                     ids.first().copied()
                 }
                 Err(Unread(ids)) => {
@@ -216,7 +233,7 @@ pub(super) fn batch_infos(
     let names = ledger
         .catalog()
         .names()
-        .filter(|name| batch.is_none() && may_list(io, app, name));
+        .filter(|name| batch.is_none() && access::may_list(io, app, name));
     let (mut infos, mut positions) = (Vec::<BatchInfo>::new(), BTreeMap::new());
     for (group, members) in named.chain(index.newest(names).take(MAX_SCANNED)) {
         let position = *positions

@@ -175,13 +175,13 @@ impl Hub {
             Action::Retry => {
                 let bytes = record.size(Field::Argument) as usize;
                 self.ledger
-                    .check_capacity(&record.from, &record.name, bytes)?;
+                    .check_capacity(&record.payer(), &record.name, bytes)?;
                 self.revive(io, id, app, select.from_start);
             }
             Action::Abort => self.abort_job(io, id, app),
-            Action::Delete => self.ledger.discard(io, id),
+            Action::Delete => self.ledger.discard(id),
             Action::Start => self.start_now(io, id),
-            Action::Prioritize => self.set_priority(io, id, priority),
+            Action::Prioritize => self.set_priority(id, priority),
         }
         step.applied += 1;
         Ok(())

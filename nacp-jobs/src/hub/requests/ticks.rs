@@ -16,6 +16,7 @@ use crate::hub::recurrence::{HubSchedule, tick_key};
 use crate::hub::schedules::{Cursor, Entry};
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
+use crate::owner::scope;
 
 impl Hub {
     pub(super) fn pause_schedule(&mut self, io: &Io, id: &str, is_paused: bool) {
@@ -105,15 +106,16 @@ impl Hub {
         }
         let mut key = job_key(schedule, tick, "");
         // Keys are predictable, and a caller must not be able to cancel a tick by taking one.
-        let found = self.ledger.catalog().find(&key)?;
-        if found.is_some_and(|(_, job)| job.record.from != *io.node.app_id()) {
+        let own = io.node.app_id();
+        let found = self.ledger.catalog().find_for(io, own, &key)?;
+        if found.is_some_and(|(_, job)| job.record.from != *own) {
             let suffix = format!("+{:012x}", self.ledger.store().run);
             key = job_key(schedule, tick, &suffix);
         }
         let is_busy = unfinished_job(&self.ledger, cursor).is_some();
         // A tick comes again only if the clock has been set back.
         let is_repeated = cursor.last.is_some_and(|(last, _)| last == tick);
-        if is_busy || is_repeated || self.ledger.catalog().find(&key)?.is_some() {
+        if is_busy || is_repeated || self.ledger.catalog().find_for(io, own, &key)?.is_some() {
             cursor.skipped += 1;
             if cursor.skipped.is_power_of_two() {
                 tracing::warn!(
@@ -140,7 +142,7 @@ fn job_key(schedule: &HubSchedule, tick: u64, suffix: &str) -> JobKey {
     JobKey {
         name: Text::new(&schedule.job),
         key: (tick_key(&schedule.id, tick) + suffix).into(),
-        scope: None,
+        scope: Some(scope::local()),
     }
 }
 

@@ -1,7 +1,8 @@
 //! The formats of a hub's store. The values under its [keys](super::keys) are CBOR.
 //!
 //! Each format only adds to the previous one: log chunks in 2; a job's plan and paused queues in 3; dependencies, a schedule's pause or
-//! extra job, rates and a batch's losses in 4; segments of finished jobs in 5; and the placeholder of an empty batch in 6. A hub raises
+//! extra job, rates and a batch's losses in 4; segments of finished jobs in 5; the placeholder of an empty batch in 6; and the
+//! [scopes](crate::owner::scope) of users in 7, in which an earlier hub would not find a key. A hub raises
 //! its store to the current format when it starts.
 
 use std::collections::BTreeSet;
@@ -17,7 +18,7 @@ use crate::ids::JobId;
 use crate::owner::log::Log;
 use crate::owner::uptime::Boots;
 
-pub(super) const FORMAT: u32 = 6;
+pub(super) const FORMAT: u32 = 7;
 
 /// The format of a hub's store. It is displayed with the first release that opens it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,8 +32,9 @@ impl StoreFormat {
 
     /// Returns the version of the first release that opens it. All later ones do too.
     pub const fn first_release(self) -> &'static str {
-        const RELEASES: [&str; FORMAT as usize] =
-            ["0.2.1", "0.2.2", "0.2.2", "0.2.3", "0.2.3", "0.2.4"];
+        const RELEASES: [&str; FORMAT as usize] = [
+            "0.2.1", "0.2.2", "0.2.2", "0.2.3", "0.2.3", "0.2.4", "0.3.0",
+        ];
         RELEASES[self.0.saturating_sub(1) as usize]
     }
 }
@@ -86,11 +88,6 @@ impl Meta {
 
     pub(in crate::hub) fn log_format(&self) {
         tracing::info!("the store has {}", StoreFormat(self.format));
-    }
-
-    pub(super) fn raise(&mut self) {
-        let from = std::mem::replace(&mut self.format, FORMAT);
-        tracing::info!(from, "raising the store to {}", StoreFormat(FORMAT));
     }
 
     pub(in crate::hub) fn attempt_key(&self, job: JobId, record: &Record, number: u32) -> Text {

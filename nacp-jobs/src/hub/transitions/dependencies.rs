@@ -49,7 +49,7 @@ impl Hub {
         if job.record.plan.as_ref().is_some_and(|it| it.is_placeholder) {
             return self.end_placeholder(io, id);
         }
-        self.ledger.change_plan(io, id, &|plan| {
+        self.ledger.change_plan(id, &|plan| {
             plan.after.iter_mut().for_each(|after| after.is_met = true);
         });
         self.callers.publish(&self.ledger, id);

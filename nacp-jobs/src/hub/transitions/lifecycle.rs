@@ -147,7 +147,7 @@ impl Hub {
             self.callers.end_all(id, answer, job.record.total_parts);
             self.ledger.regain(id);
             // One goes in any case, so that evictions keep up with a write that finishes many jobs.
-            if self.ledger.evict(io) {
+            if self.ledger.evict() {
                 self.ledger.trim(io);
             }
         }
@@ -169,7 +169,7 @@ impl Hub {
 
     /// Queues a failed or aborted job again.
     pub(in crate::hub) fn revive(&mut self, io: &mut Io, id: JobId, by: &AppId, from_start: bool) {
-        if !self.ledger.clear_outcome(io, id, by, from_start) {
+        if !self.ledger.clear_outcome(id, by, from_start) {
             return;
         }
         self.requeue(io, id, None);

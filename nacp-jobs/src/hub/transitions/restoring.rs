@@ -55,7 +55,7 @@ impl Hub {
         if job.state() == State::Queued {
             self.placement.enqueue(&self.ledger, id, &job.record);
         }
-        self.ledger.restore(io, id, job, deadline);
+        self.ledger.restore(id, job, deadline);
     }
 
     pub(in crate::hub) fn handle_records(

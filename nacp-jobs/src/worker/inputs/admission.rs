@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use nacp_link::{Answer, JobAction, Requested, UserId};
+use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, after};
-use crate::owner::access;
 use crate::owner::admission::{self, Admission, Found};
 use crate::owner::keyed::Keyed;
+use crate::owner::{access, scope};
 use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached};
 use crate::worker::Worker;
 use crate::worker::job::{Job, may_pin_buffer};
@@ -53,12 +53,24 @@ impl Worker {
     /// Returns whether a key needs no registered handler: its job has kept a removed one, or has an outcome.
     fn can_answer(&self, io: &Io, app: &AppId, name: &Text, key: Option<&Text>) -> bool {
         key.is_some_and(|key| {
-            let key = access::scoped(io, app, name.clone(), key.clone());
+            let key = self.resolve(io, app, name.clone(), key.clone());
             match self.jobs.find(&key).and_then(|id| self.jobs.get(id)) {
                 Some(job) => job.handler.is_some(),
                 None => self.outcomes.contains(&key),
             }
         })
+    }
+
+    /// Returns what an app's key means: a job in its own scope or else in an earlier one, or the job that it would start.
+    pub(crate) fn resolve(&self, io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
+        let own = access::scoped(io, app, name, key);
+        self.find_earlier(io, app, &own).unwrap_or(own)
+    }
+
+    fn find_earlier(&self, io: &Io, app: &AppId, own: &JobKey) -> Option<JobKey> {
+        let exists = |key: &JobKey| self.jobs.find(key).is_some() || self.outcomes.contains(key);
+        (self.has_earlier_scopes && !exists(own))
+            .then(|| access::earlier_keys(io, app, own).find(exists))?
     }
 
     pub(crate) fn admit_streams(
@@ -111,8 +123,10 @@ impl Worker {
         &mut self,
         io: &mut Io,
         request: &Requested,
-        keyed: Keyed,
+        mut keyed: Keyed,
     ) -> Result<(), Answer> {
+        let earlier = self.find_earlier(io, &request.from, &keyed.key);
+        let own = earlier.map(|key| std::mem::replace(&mut keyed.key, key));
         let found = match self.jobs.find(&keyed.key) {
             Some(id) => Found::Unfinished(id, self.jobs.get(id).and_then(|job| job.digest)),
             None => self.outcomes.find(&keyed, io.now),
@@ -121,7 +135,7 @@ impl Worker {
         match admission::decide(&keyed, found, allows)? {
             Admission::Join(id) => self.join(io, id, request, &keyed),
             Admission::Read(id) => self.read_outcome(io, id, request),
-            Admission::Start(_) => self.create(io, request, keyed),
+            Admission::Start(_) => self.create(io, request, keyed, own),
         }
     }
 
@@ -174,14 +188,22 @@ impl Worker {
         Ok(())
     }
 
-    fn create(&mut self, io: &mut Io, request: &Requested, keyed: Keyed) -> Result<(), Answer> {
+    /// `own` is the job's key if the outcome that it replaces has an earlier scope.
+    fn create(
+        &mut self,
+        io: &mut Io,
+        request: &Requested,
+        keyed: Keyed,
+        own: Option<JobKey>,
+    ) -> Result<(), Answer> {
+        access::check_returns(io, &request.from)?;
         self.check_capacity(io, request, &keyed.key.name)?;
         let mut record = self
             .jobs
             .record(io, &self.clock, request, keyed.argument.clone());
         record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
         self.outcomes.resume(&keyed, &mut record);
-        let job = Job::keyed(keyed.key, keyed.digest, record);
+        let job = Job::keyed(own.unwrap_or(keyed.key), keyed.digest, record);
         let id = self.insert_requested(io, request, job);
         match self.jobs.get_mut(id) {
             Some(job) if self.store.is_open() => self.store.save_new(id, job),
@@ -228,8 +250,9 @@ impl Worker {
         if !self.store.is_open() {
             self.lifecycle.check_serving()?;
         }
-        let user = io.node.user_of(&request.from).map(UserId::as_app_id);
-        self.jobs.check_limits(user.unwrap_or(&request.from))?;
+        let scope = scope::of(io, &request.from);
+        self.jobs
+            .check_limits(&access::payer(Some(&scope), &request.from))?;
         io.node.memory_refusal(request).map_or(Ok(()), Err)
     }
 
@@ -276,7 +299,7 @@ impl Worker {
         Locate { name, keys, .. }: Locate,
     ) -> Located {
         let holding = |key| {
-            let key = access::scoped(io, app, name.clone(), key);
+            let key = self.resolve(io, app, name.clone(), key);
             if !self.may(io, app, JobAction::Watch, &key) {
                 Holding::Unknown
             } else if self.jobs.find(&key).is_some() {

@@ -77,6 +77,12 @@ impl Worker {
         }
     }
 
+    pub(crate) fn log_refused_hub(&mut self, io: &Io, hub: &AppId) {
+        if self.hubs.is_refusal_news(io.now) {
+            tracing::warn!(%hub, "taking no jobs from a hub that this app has not dialled: {}", failure::GRANT_ATTEMPTS);
+        }
+    }
+
     fn find_attempt(&self, io: &Io, hub: &AppId, key: Text) -> Option<JobId> {
         let id = self.hubs.find(hub, key)?;
         self.jobs.get(id)?.is_attempt_of(io, hub).then_some(id)

@@ -8,7 +8,6 @@ use crate::effect::mailbox::{Interrupted, Mailbox};
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, ReaderId, RunId};
 use crate::io::{Io, Purpose, Timer};
-use crate::owner::access;
 use crate::owner::controls::{Operator, PendingControl};
 use crate::owner::record::Field;
 use crate::wire::Control;
@@ -236,7 +235,7 @@ impl Worker {
         name: Text,
         key: Text,
     ) -> Result<(), Answer> {
-        let key = &access::scoped(io, dispatcher, name, key);
+        let key = &self.resolve(io, dispatcher, name, key);
         if !self.may(io, dispatcher, JobAction::Control, key) {
             return Err(failure::forbidden());
         }

@@ -43,7 +43,7 @@ impl Worker {
         let answer = self.outcomes.answer(key).ok_or_else(|| key.not_found())?;
         Ok(match answer.result() {
             Some(_) => Ok(Reply::Result(answer.into_payload())),
-            None => Err(answer),
+            None => Err(failure::for_user(&io.node, io.node.user_of(app), answer)),
         })
     }
 

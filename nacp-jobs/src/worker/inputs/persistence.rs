@@ -10,8 +10,8 @@ use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::owner::digest::Digest;
 use crate::owner::journal::Waiter;
-use crate::owner::record;
 use crate::owner::record::{FORMAT, Record, Unfinished};
+use crate::owner::{record, scope};
 use crate::worker::Worker;
 use crate::worker::job::Job;
 use crate::worker::state::{Input, State};
@@ -26,6 +26,7 @@ impl Worker {
         self.outcomes
             .restore_uptime(io, boots.unwrap_or_default(), &records);
         for (key, record) in records {
+            self.has_earlier_scopes |= scope::is_earlier(key.scope.as_ref());
             match record {
                 Record::Unfinished(record) => self.restore_job(io, key, record),
                 Record::Finished(record) => {

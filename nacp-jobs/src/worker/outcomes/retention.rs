@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use hashbrown::HashSet;
 use nacp_link::Answer;
-use nacp_proto::{AppId, Payload};
+use nacp_proto::Payload;
 
 use crate::failure::{Failure, REJECTED};
 use crate::ids::{JobId, JobKey};
@@ -26,7 +26,6 @@ pub(super) struct Retained {
     pub(super) id: JobId,
     pub(super) key: JobKey,
     pub(super) record: Finished,
-    pub(super) share: Option<AppId>,
     /// Until when it answers unmarked requests. Earlier than `expires` only after a restart.
     pub(super) fresh_until: Instant,
     pub(super) expires: Instant,
@@ -107,8 +106,11 @@ impl Retention {
     }
 
     pub(super) fn insert(&mut self, outcome: Retained) {
-        self.shares
-            .insert(outcome.share.as_ref(), outcome.id, outcome.bytes() as u64);
+        self.shares.insert(
+            outcome.key.scope.as_ref(),
+            outcome.id,
+            outcome.bytes() as u64,
+        );
         self.by_key.insert(&outcome.key, outcome.id);
         self.outcomes.insert(outcome.id, Box::new(outcome));
     }
@@ -117,7 +119,7 @@ impl Retention {
         let outcome = self.outcomes.remove(&id)?;
         self.by_key.remove(&outcome.key, id);
         self.shares
-            .remove(outcome.share.as_ref(), id, outcome.bytes() as u64);
+            .remove(outcome.key.scope.as_ref(), id, outcome.bytes() as u64);
         if let Some(submission) = &outcome.record.summary.submission
             && self.tombstones.insert(submission.clone())
         {

@@ -111,9 +111,7 @@ impl Inbound {
         let Entry::Vacant(entry) = self.running.entry(requested.id.clone()) else {
             return Err(Rejection::Duplicate);
         };
-        if (cx.config.permissions().is_some() || cx.config.isolates_users())
-            && Wish::of(kind, target).is_some_and(|action| !cx.may(action))
-        {
+        if Wish::of(kind, target).is_some_and(|action| !cx.may(action)) {
             return Err(Rejection::Forbidden);
         }
         let mut retained = cost_of_headers(requested.options.as_deref());

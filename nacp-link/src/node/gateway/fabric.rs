@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{PeerId, sorted_ids};
 use crate::out::Out;
 use crate::timers::{Alarm, Timer};
-use crate::{Members, Seen};
+use crate::{Members, Seen, User};
 
 /// The heartbeat interval in a fabric of up to [`FEW`] gateways.
 const BEAT: Duration = Duration::from_secs(1);
@@ -98,6 +98,8 @@ pub(crate) struct Member {
     /// `None` for a foreign app.
     pub(crate) instance: Option<[u8; 16]>,
     pub(crate) decl: Decl,
+    #[serde(default)]
+    pub(crate) user: Option<User>,
 }
 
 /// Another gateway.

@@ -129,6 +129,7 @@ impl Node {
         let member = info.map(|info| Member {
             instance: info.native.map(|native| native.instance.0),
             decl: info.decl.clone(),
+            user: link.and_then(Link::user).map(|user| self.with_owner(user)),
         });
         Entry { app, member }
     }

@@ -6,6 +6,7 @@ use nacp_proto::{AppId, Body, Instance, Message, Payload, Text};
 use serde::{Deserialize, Serialize};
 
 use super::fabric::Place;
+use super::senders::SENDER;
 use crate::ids::{LinkKey, hex};
 use crate::node::Node;
 use crate::peer::Stage;
@@ -115,7 +116,7 @@ impl Node {
     }
 
     /// Handles a message that the app of `sender` has sent itself. Returns `false` if it is not a notice.
-    pub(crate) fn handle_presence(&mut self, sender: LinkKey, message: &Message) -> bool {
+    pub(crate) fn handle_notice(&mut self, sender: LinkKey, message: &Message) -> bool {
         // An event of the same name has a sequence number, or comes from a foreign app.
         let Body::Notify {
             target_sub_name,
@@ -128,12 +129,17 @@ impl Node {
         };
         let link = self.links.get(sender);
         let native = link.and_then(|link| link.session().native());
-        if target_sub_name != PRESENCE || native.is_none() {
+        if ![PRESENCE, SENDER].contains(&target_sub_name.as_str()) || native.is_none() {
             return false;
         }
-        if self.gateways.contains(sender)
-            && let Ok(presence) = payload.decode()
-        {
+        if !self.gateways.contains(sender) {
+            return true;
+        }
+        if target_sub_name == SENDER {
+            if let Ok(notice) = payload.decode() {
+                self.handle_sender(sender, notice);
+            }
+        } else if let Ok(presence) = payload.decode() {
             self.presence_changed(sender, &presence);
         }
         true

@@ -62,9 +62,12 @@ impl Node {
             Some(MessageType::Notify) => self.config.relay_max_bytes / 2,
             _ => self.config.relay_max_bytes,
         };
+        let lane = lane_of(&decoded, bytes.len());
+        let route = route.filter(|route| {
+            lane == Lane::Control || self.name_sender(*route, &decoded, (source, share))
+        });
         let out = &mut self.out;
         let peer = route.and_then(|route| self.peers.get_mut(route));
-        let lane = lane_of(&decoded, bytes.len());
         let is_taken =
             peer.is_some_and(|route| route.relay(lane, bytes.into(), (source, share), out));
         if is_taken {
@@ -120,7 +123,7 @@ fn is_introduction(decoded: &Decoded) -> bool {
 }
 
 /// Whether this is an introduction or may be the response to one, which makes us the receiver's route to the sender.
-fn establishes_route(decoded: &Decoded) -> bool {
+pub(super) fn establishes_route(decoded: &Decoded) -> bool {
     is_introduction(decoded)
         || matches!(decoded.body(), Some(Body::Response(response)) if is_aside(&response.parent_id))
 }

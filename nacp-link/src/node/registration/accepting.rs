@@ -16,7 +16,7 @@ use crate::node::routing::Introduced;
 use crate::peer::{Ack, Applicant, Stage};
 use crate::relay_window::RelayWindow;
 use crate::report::Reason;
-use crate::{Admittance, Authorize, AuthorizeId, Event, PeerId, Source, Terms, Verdict};
+use crate::{Authorize, AuthorizeId, Event, PeerId, Source, Terms, Verdict};
 
 /// # Admitting apps
 impl Node {
@@ -61,17 +61,18 @@ impl Node {
             }
             return self.refuse_register(peer, (&app, &id), why);
         }
+        let terms = self.terms_of_unasked(peer, &app);
         let Some(known) = self.peers.get_mut(peer) else {
             return;
         };
         if register.info.is_gateway {
             known.set_relay_window(RelayWindow::of(&register.info));
         }
-        let applicant = Applicant::new(app, id, *register);
+        let applicant = Applicant::new(app, id, *register, terms);
         known.enter(Stage::Applying(Box::new(applicant)), None, &mut self.out);
-        match self.config.admittance {
-            Admittance::All => self.decide(peer),
-            Admittance::Ask => self.authorize_register(peer),
+        match self.config.has_policy() {
+            true => self.authorize_register(peer),
+            false => self.decide(peer),
         }
     }
 
@@ -150,8 +151,8 @@ impl Node {
             native,
             ..
         } = introduced;
-        let (app, has_terms) = (introduced.app.clone(), self.policy_sets_terms);
-        if let Some(id) = self.admission.hold_introduction(introduced, has_terms) {
+        let app = introduced.app.clone();
+        if let Some(id) = self.admission.hold_introduction(introduced) {
             self.ask_about_relayed(id, (gateway, peer), app, Some(native));
         }
     }
@@ -194,6 +195,7 @@ impl Node {
     ) {
         self.out.set_now(now);
         let pending = self.admission.take(id);
+        terms.sender = pending.as_ref().and_then(Pending::sender);
         let verdict = match pending.as_ref().and_then(|it| self.app_of(it)).cloned() {
             Some(app) => self.identify_user(&app, verdict, &mut terms),
             None => verdict,
@@ -219,8 +221,8 @@ impl Node {
             Some(Pending::Introduction(introduced)) if verdict == Verdict::Refuse => {
                 self.introducer_refused(*introduced)
             }
-            Some(Pending::Responder(key, via)) if verdict == Verdict::Refuse => {
-                self.responder_refused(key, via)
+            Some(Pending::Responder(key, via, sender)) if verdict == Verdict::Refuse => {
+                self.responder_refused(key, via, sender)
             }
             Some(Pending::Introduction(introduced)) if verdict == Verdict::Later => {
                 if self.out.may_warn() {
@@ -231,7 +233,7 @@ impl Node {
             // The introduction is retried.
             Some(Pending::Introduction(_) | Pending::Responder(..)) if is_deferred => {}
             Some(Pending::Introduction(introduced)) => self.accept_introduction(*introduced, terms),
-            Some(Pending::Responder(key, via)) => self.responder_admitted(key, via, &terms),
+            Some(Pending::Responder(key, via, _)) => self.responder_admitted(key, via, terms),
         }
         self.update_touched();
     }
@@ -240,7 +242,7 @@ impl Node {
         match pending {
             Pending::Register(peer) => Some(&self.peers.get(*peer)?.applicant()?.app),
             Pending::Introduction(introduced) => Some(&introduced.app),
-            Pending::Responder(key, _) => Some(self.links.get(*key)?.app()),
+            Pending::Responder(key, ..) => Some(self.links.get(*key)?.app()),
         }
     }
 
@@ -262,11 +264,16 @@ impl Node {
             // Unlike `unauthorized` this lets the app retry, and unlike a close it keeps its backoff growing.
             return self.refuse_applicant(peer, Reason::LimitReached);
         }
-        if !applicant.is_our_gateway
-            && self.is_reserved(&applicant.app, applicant.terms.user.as_ref())
+        if let Some(user) = applicant.terms.user.as_ref()
+            && !applicant.is_our_gateway
+            && self.is_reserved_directly(&applicant.app, user)
         {
-            // We have begun to dial that app during a takeover probe.
-            return self.refuse_applicant(peer, Reason::Unauthorized);
+            // A stranger may be the app itself, which must keep trying until our dial has reached it.
+            let why = match user.has_principal() {
+                true => Reason::Unauthorized,
+                false => Reason::AppIdInUse,
+            };
+            return self.refuse_applicant(peer, why);
         }
         let app = applicant.app.clone();
         let native = applicant.register.info.native;
@@ -324,14 +331,16 @@ impl Node {
         let Some(applicant) = self.peers.get(peer).and_then(|peer| peer.applicant()) else {
             return;
         };
-        let (terms, native) = (applicant.terms.clone(), applicant.register.info.native);
+        let (mut terms, native) = (applicant.terms.clone(), applicant.register.info.native);
+        self.mark_web(peer, &mut terms);
         // First, because after any other cause the requests of the old link may be sent again.
         self.drop_if_other_principal(app, &terms);
         self.drop_if_displaced(app, native);
         self.finish_leaving(app);
         let is_new = self.links.key(app).is_none();
         // Evicting a connection also frees a link.
-        let has_room = terms.user.as_ref().is_none_or(|user| {
+        let user = terms.user.as_ref().filter(|_| self.config.has_policy());
+        let has_room = user.is_none_or(|user| {
             self.make_room_for_user(user, Limit::Peers)
                 && (!is_new || self.make_room_for_user(user, Limit::Links))
         });

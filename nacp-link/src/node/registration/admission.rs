@@ -7,7 +7,7 @@ use slotmap::SlotMap;
 
 use crate::ids::LinkKey;
 use crate::node::routing::{Introduced, Via};
-use crate::{AuthorizeId, PeerId};
+use crate::{AuthorizeId, PeerId, User};
 
 /// With this many pending decisions, introductions are dropped. Their senders retry.
 const MAX_PENDING: usize = 1024;
@@ -28,8 +28,18 @@ pub(crate) struct Admission {
 pub(crate) enum Pending {
     Register(PeerId),
     Introduction(Box<Introduced>),
-    /// The process that has answered the introduction of this link.
-    Responder(LinkKey, Via),
+    /// The process that has answered the introduction of this link, and the user that its gateway has named.
+    Responder(LinkKey, Via, Option<Box<User>>),
+}
+
+impl Pending {
+    pub(super) fn sender(&self) -> Option<Box<User>> {
+        match self {
+            Self::Register(_) => None,
+            Self::Introduction(introduced) => introduced.sender.clone(),
+            Self::Responder(.., sender) => sender.clone(),
+        }
+    }
 }
 
 impl Admission {
@@ -49,20 +59,16 @@ impl Admission {
         self.pending.insert(Pending::Register(peer))
     }
 
-    /// Returns an id if the policy must be asked. An app has one pending decision for each gateway, which applies to its newest
-    /// introduction. With `has_terms` it has one for each process too, since those may differ in their principal.
-    pub(super) fn hold_introduction(
-        &mut self,
-        new: Introduced,
-        has_terms: bool,
-    ) -> Option<AuthorizeId> {
+    /// Returns an id if the policy must be asked. An app has one pending decision for each gateway and process, since those
+    /// may differ in their principal. It applies to the newest introduction.
+    pub(super) fn hold_introduction(&mut self, new: Introduced) -> Option<AuthorizeId> {
         let mut processes = 0;
         for pending in self.pending.values_mut() {
             if let Pending::Introduction(held) = pending
                 && held.app == new.app
                 && held.gateway == new.gateway
             {
-                if has_terms && held.via() != new.via() {
+                if held.via() != new.via() {
                     processes += 1;
                     continue;
                 }
@@ -79,10 +85,15 @@ impl Admission {
     }
 
     /// Returns an id if the policy must be asked. A link has one such decision pending.
-    pub(super) fn hold_responder(&mut self, key: LinkKey, via: Via) -> Option<AuthorizeId> {
-        let is_held = |it: &Pending| matches!(it, Pending::Responder(held, _) if *held == key);
+    pub(super) fn hold_responder(
+        &mut self,
+        key: LinkKey,
+        via: Via,
+        sender: Option<Box<User>>,
+    ) -> Option<AuthorizeId> {
+        let is_held = |it: &Pending| matches!(it, Pending::Responder(held, ..) if *held == key);
         let may_ask = self.pending.len() < MAX_PENDING && !self.pending.values().any(is_held);
-        may_ask.then(|| self.pending.insert(Pending::Responder(key, via)))
+        may_ask.then(|| self.pending.insert(Pending::Responder(key, via, sender)))
     }
 
     pub(crate) fn take(&mut self, id: AuthorizeId) -> Option<Pending> {

@@ -1,24 +1,28 @@
-//! The terms on which each link was admitted.
+//! The terms on which each link was admitted, apart from its user.
 
-use nacp_proto::Text;
+use std::time::Instant;
+
 use slotmap::SecondaryMap;
 
 use crate::ids::LinkKey;
 use crate::node::routing::Via;
-use crate::{PolicyValue, Terms};
+use crate::{PolicyValue, Terms, User};
 
 /// Introductions rotate through the gateways. Beyond this many, the policy is asked again.
 const MAX_OFFERS: usize = 4;
 
+/// Most links need no entry.
 #[derive(Debug, Default)]
-pub(crate) struct Admitted(SecondaryMap<LinkKey, Entry>);
+pub(crate) struct Admitted(SecondaryMap<LinkKey, Box<Entry>>);
 
 #[derive(Debug, Default)]
 struct Entry {
-    principal: Option<Text>,
     value: Option<PolicyValue>,
+    sender: Option<Box<User>>,
     /// The policy's latest terms for processes behind gateways, newest first. They apply if the link comes online with one.
     offers: Vec<(Via, Terms)>,
+    /// Until when the last refusal stands for an app that is online without a user.
+    refused_until: Option<Instant>,
 }
 
 impl Admitted {
@@ -27,8 +31,9 @@ impl Admitted {
     }
 
     pub(super) fn apply(&mut self, key: LinkKey, terms: Terms) {
-        if let Some(entry) = self.entry(key) {
-            (entry.principal, entry.value) = (terms.principal, terms.value);
+        let is_needed = terms.value.is_some() || terms.sender.is_some() || self.0.contains_key(key);
+        if is_needed && let Some(entry) = self.entry(key) {
+            (entry.value, entry.sender) = (terms.value, terms.sender);
             entry.offers = Vec::new();
         }
     }
@@ -37,12 +42,14 @@ impl Admitted {
         self.0.remove(key);
     }
 
-    pub(super) fn principal(&self, key: LinkKey) -> Option<&Text> {
-        self.0.get(key)?.principal.as_ref()
-    }
-
+    #[inline]
     pub(super) fn value(&self, key: LinkKey) -> Option<&PolicyValue> {
         self.0.get(key)?.value.as_ref()
+    }
+
+    /// Returns the user that the link's gateway had named when it came online.
+    pub(crate) fn sender(&self, key: LinkKey) -> Option<&User> {
+        self.0.get(key)?.sender.as_deref()
     }
 
     pub(super) fn set_offer(&mut self, key: LinkKey, via: Via, terms: Terms) {
@@ -62,5 +69,16 @@ impl Admitted {
         if let Some(entry) = self.0.get_mut(key) {
             entry.offers.clear();
         }
+    }
+
+    pub(super) fn refuse_until(&mut self, key: LinkKey, until: Option<Instant>) {
+        if let Some(entry) = self.entry(key) {
+            entry.refused_until = until;
+        }
+    }
+
+    pub(super) fn is_refused(&self, key: LinkKey, now: Instant) -> bool {
+        let until = self.0.get(key).and_then(|entry| entry.refused_until);
+        until.is_some_and(|until| now < until)
     }
 }

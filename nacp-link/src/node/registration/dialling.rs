@@ -180,7 +180,7 @@ impl Node {
         if self.replace_if_other_user(app, UserTag::of(&info), Some(id)) {
             return;
         }
-        let terms = self.terms_of_dialled(app);
+        let terms = self.terms_of_unasked(peer, app);
         if self.drop_if_other_principal(app, &terms)
             || self.finish_leaving(app)
             || self.drop_if_displaced(app, info.native)

@@ -1,6 +1,6 @@
 //! The principal, expiry and value of an admission (specification, section 10.1).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nacp_proto::{AppId, Close, Native};
 
@@ -11,21 +11,16 @@ use crate::node::routing::{Introduced, Via};
 use crate::peer::{Ack, EXPIRY, Stage, Submitter};
 use crate::report::Reason;
 use crate::{
-    Admittance, AuthorizeId, Cause, LinkState, PeerId, PolicyValue, RunningId, Terms, Verdict,
+    AuthorizeId, Cause, LinkState, PeerId, PolicyValue, Role, RunningId, Terms, User, Verdict,
 };
+
+/// The least time for which a refusal stands, so that a refused app's requests cannot keep its link offline.
+const REFUSAL: Duration = Duration::from_secs(1);
 
 /// # Principals and expiry
 impl Node {
-    /// Declares that the policy sets [`Terms`]. Call it before the first connection.
-    ///
-    /// The policy is then asked each time a native app comes online through a gateway, also if this node addressed it first.
-    pub fn enable_terms(&mut self) {
-        self.policy_sets_terms = true;
-        self.admitted.get_or_insert_default();
-    }
-
-    /// As [`handle_authorized`](Self::handle_authorized), with the terms of an admission. Any that is set implies
-    /// [`enable_terms`](Self::enable_terms). An admission that has expired counts as [`Verdict::Later`].
+    /// As [`handle_authorized`](Self::handle_authorized), with the terms of an admission. One that has expired counts as
+    /// [`Verdict::Later`].
     pub fn handle_admitted(
         &mut self,
         now: Instant,
@@ -33,14 +28,11 @@ impl Node {
         verdict: Verdict,
         terms: Terms,
     ) {
-        if !terms.is_empty() {
-            self.enable_terms();
-        }
         self.apply_verdict(now, id, verdict, terms);
     }
 
     /// Replaces the terms of an accepted connection. Returns `false` if that has closed it, because they have expired or
-    /// name another principal. In the latter case its link is dropped.
+    /// name another user. In the latter case its link is dropped.
     pub fn revise_terms(&mut self, now: Instant, peer: PeerId, mut terms: Terms) -> bool {
         self.out.set_now(now);
         self.revise_user(peer, &mut terms);
@@ -65,39 +57,27 @@ impl Node {
     /// Returns the value of the latest admission of the link on which a request arrived; `None` once that link is dropped.
     #[inline]
     pub fn policy_value(&self, request: &RunningId) -> Option<&PolicyValue> {
-        self.admitted.as_ref()?.value(request.link)
+        self.admitted.value(request.link)
     }
 
     pub(crate) fn apply_terms(&mut self, key: LinkKey, mut terms: Terms) {
         self.set_user(key, terms.user.take());
-        match &mut self.admitted {
-            Some(admitted) if self.policy_sets_terms => admitted.apply(key, terms),
-            Some(admitted) => admitted.remove(key),
-            None => {}
-        }
+        self.admitted.apply(key, terms);
     }
 
-    /// Returns whether a link has a principal, a value or a user, which an app must not obtain without the policy.
+    /// Returns whether a link has a value or a verified user, which an app must not obtain without the policy.
     fn has_terms(&self, key: LinkKey) -> bool {
-        let admitted = self.admitted.as_ref();
-        admitted.is_some_and(|all| all.principal(key).is_some() || all.value(key).is_some())
-            || self
-                .links
-                .get(key)
-                .is_some_and(|link| link.user().is_some())
+        let user = self.links.get(key).and_then(Link::user);
+        self.admitted.value(key).is_some()
+            || (self.config.has_policy() && user.is_some_and(|it| it.role != Role::Stranger))
     }
 
     /// A link that was never online belongs to no one yet, unless it has a user.
     fn is_other_principal(&self, key: LinkKey, terms: &Terms) -> bool {
-        let both = self.admitted.as_ref().zip(self.links.get(key));
-        let Some((admitted, link)) = both.filter(|_| self.policy_sets_terms) else {
-            return false;
-        };
-        let is_other_user = link.user() != terms.user.as_ref();
-        match link.session().is_identified() {
-            true => is_other_user || admitted.principal(key) != terms.principal.as_ref(),
-            false => is_other_user && link.user().is_some(),
-        }
+        self.links.get(key).is_some_and(|link| {
+            link.user() != terms.user.as_ref()
+                && (link.user().is_some() || link.session().is_identified())
+        })
     }
 
     /// Drops an app's link unless it may continue on these terms. Returns whether it did.
@@ -142,7 +122,7 @@ impl Node {
 
     /// Marks a link that the app has opened, if there is a policy.
     pub(crate) fn require_admission(&mut self, key: LinkKey) {
-        if self.config.admittance == Admittance::Ask
+        if self.config.has_policy()
             && let Some(link) = self.links.get_mut(key)
         {
             link.session_mut().begin_with_admission();
@@ -161,11 +141,6 @@ impl Node {
         self.is_guest(key) || self.has_terms(key)
     }
 
-    /// Returns whether the policy is asked even though we are introducing ourselves.
-    pub(crate) fn always_asks(&self, key: LinkKey) -> bool {
-        self.policy_sets_terms || self.is_guest(key)
-    }
-
     /// Opens the successor of a link that the app's response has ended. That does not count as addressing the app.
     pub(crate) fn reopen_link(&mut self, app: &AppId, is_guest: bool) -> Option<LinkKey> {
         let key = self.find_or_open_link(app).ok()?;
@@ -177,9 +152,8 @@ impl Node {
 
     /// Keeps the policy's terms until the process comes online. Returns `false` if it will need a new link.
     pub(crate) fn offer_terms(&mut self, key: LinkKey, via: Via, terms: &Terms) -> bool {
-        if self.always_asks(key) {
-            let admitted = self.admitted.get_or_insert_default();
-            admitted.set_offer(key, via, terms.clone());
+        if self.config.has_policy() {
+            self.admitted.set_offer(key, via, terms.clone());
         }
         self.fix_user(key, terms);
         !self.is_other_principal(key, terms)
@@ -193,23 +167,21 @@ impl Node {
         gateway: LinkKey,
         native: Option<Native>,
     ) -> bool {
-        let Some(key) = self.links.key(app).filter(|key| self.always_asks(*key)) else {
+        let Some(key) = self.links.key(app) else {
             return true;
         };
         let instance = native.map(|native| native.instance);
         let (via, is_guest) = (Via { gateway, instance }, self.is_guest(key));
-        let admitted = self.admitted.as_ref();
-        let offer = admitted.and_then(|all| all.offer(key, via)).cloned();
-        if offer.is_none() && (native.is_some() || is_guest) {
+        let Some(terms) = self.terms_of_responder(app, key, via) else {
             if let Some(link) = self.links.get_mut(key) {
                 link.session_mut().introduction_mut().disregard_response();
             }
             self.take_offline(key, Cause::Reintroduced);
-            self.authorize_responder(key, via, native);
+            if self.config.has_policy() {
+                self.authorize_responder(key, via, native);
+            }
             return false;
-        }
-        // A foreign app has no terms, because another process could replace it unnoticed.
-        let terms = native.and(offer).unwrap_or_default();
+        };
         let will_retry = self
             .links
             .get(key)
@@ -218,7 +190,7 @@ impl Node {
             self.apply_terms(key, terms);
             return true;
         }
-        if will_retry && self.isolates_users() {
+        if will_retry {
             // If each admission named a new user, our introduction and the app's would restart each other without end.
             return false;
         }
@@ -229,24 +201,76 @@ impl Node {
         false
     }
 
+    /// Returns `None` if the policy has yet to be asked, or the app must not have its id.
+    fn terms_of_responder(&self, app: &AppId, key: LinkKey, via: Via) -> Option<Terms> {
+        let sender = self.sender_at(via.gateway, app);
+        if !self.config.has_policy() {
+            return self.terms_of_sender(app, via.gateway, sender);
+        }
+        let offer = self.admitted.offer(key, via);
+        offer.filter(|terms| terms.sender == sender).cloned()
+    }
+
+    /// Returns whether a foreign app's message is from its link's user. It may open or replace that link.
+    pub(crate) fn admit_foreign(&mut self, app: &AppId, gateway: LinkKey) -> bool {
+        let Some(terms) = self.terms_of_sender(app, gateway, self.sender_at(gateway, app)) else {
+            return false;
+        };
+        if let Some((key, link)) = self.links.find(app)
+            && link.state() == LinkState::Online
+        {
+            return !self.is_other_principal(key, &terms);
+        }
+        self.drop_if_other_principal(app, &terms);
+        let key = self.find_or_open_link(app);
+        key.map(|key| self.fix_user(key, &terms)).is_ok()
+    }
+
+    /// Takes a link without a user offline, so that the policy is asked again, unless it has just refused the app.
+    pub(crate) fn readmit(&mut self, key: LinkKey) {
+        if !self.admitted.is_refused(key, self.out.now()) {
+            self.take_offline(key, Cause::Reintroduced);
+        }
+    }
+
+    /// Returns the terms of an app that the policy has refused, and which stays because we have addressed it.
+    fn terms_of_refused(&mut self, key: LinkKey, sender: Option<Box<User>>) -> Terms {
+        let round_trips = self
+            .links
+            .get(key)
+            .map(|link| link.response_time().saturating_mul(2));
+        let until = self.out.after(REFUSAL.max(round_trips.unwrap_or_default()));
+        self.admitted.refuse_until(key, until);
+        Terms {
+            sender,
+            ..Terms::default()
+        }
+    }
+
     fn authorize_responder(&mut self, key: LinkKey, via: Via, native: Option<Native>) {
         let gateway = via.gateway;
         if let Some(app) = self.links.get(key).map(|link| link.app().clone())
             && let Some(peer) = self.links.own_peer(gateway)
-            && let Some(id) = self.admission.hold_responder(key, via)
+            && let sender = self.sender_at(gateway, &app)
+            && let Some(id) = self.admission.hold_responder(key, via, sender)
         {
             self.ask_about_relayed(id, (gateway, peer), app, native);
         }
     }
 
     /// Introduces again, which makes the app replay what it has sent while the policy was deciding.
-    pub(super) fn responder_admitted(&mut self, key: LinkKey, via: Via, terms: &Terms) {
+    pub(super) fn responder_admitted(&mut self, key: LinkKey, via: Via, mut terms: Terms) {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
+        if via.instance.is_none() {
+            // Another process could replace a foreign app unnoticed.
+            terms.user = terms.user.map(|_| User::of_app(Role::Stranger, link.app()));
+            terms.value = None;
+        }
         if link.state() != LinkState::Online {
             link.session_mut().introduction_mut().answered();
-            self.offer_terms(key, via, terms);
+            self.offer_terms(key, via, &terms);
         } else if link.gateway() != Some(via.gateway) {
             return;
         }
@@ -254,27 +278,27 @@ impl Node {
         self.send_introduction(key, Some(via.gateway));
     }
 
-    pub(super) fn responder_refused(&mut self, key: LinkKey, via: Via) {
+    pub(super) fn responder_refused(&mut self, key: LinkKey, via: Via, sender: Option<Box<User>>) {
         if self.needs_admission(key) {
             self.out.totals.count(Reason::Unauthorized);
         } else {
-            self.responder_admitted(key, via, &Terms::default());
+            let terms = self.terms_of_refused(key, sender);
+            self.responder_admitted(key, via, terms);
         }
     }
 
     /// An app that we have addressed needs no admission (specification, 10.2), unless its link has terms.
     pub(super) fn introducer_refused(&mut self, introduced: Introduced) {
-        if let Some(admitted) = &mut self.admitted
-            && let Some(key) = self.links.key(&introduced.app)
-        {
-            admitted.withdraw_offers(key);
+        if let Some(key) = self.links.key(&introduced.app) {
+            self.admitted.withdraw_offers(key);
             if self.needs_admission(key) {
                 // Its messages would pass for those of the process that was admitted on this route.
                 if self.links.get(key).and_then(Link::gateway) == Some(introduced.gateway) {
                     self.take_offline(key, Cause::Reintroduced);
                 }
-            } else if self.policy_sets_terms && self.is_introducing(key) {
-                return self.accept_introduction(introduced, Terms::default());
+            } else if self.is_introducing(key) {
+                let terms = self.terms_of_refused(key, introduced.sender.clone());
+                return self.accept_introduction(introduced, terms);
             }
         }
         self.refuse_introduction(&introduced, Reason::Unauthorized);

@@ -19,7 +19,7 @@ use crate::node::{INTRODUCE, Node};
 use crate::out::{NO_PLACE, is_aside};
 use crate::peer::Ack;
 use crate::report::Reason;
-use crate::{Admittance, Cause, LinkState, PeerId, Terms};
+use crate::{Cause, LinkState, PeerId, Terms, User};
 
 /// Limits the list of requests in an introduction. It may wait for a policy, or reach a successor with a lower size limit.
 const MAX_INTRODUCTION_BYTES: u64 = 2048;
@@ -39,6 +39,8 @@ pub(crate) struct Introduced {
     pub(crate) peer: PeerId,
     pub(crate) native: Native,
     pub(crate) stamp: Stamp,
+    /// The user that the gateway has named.
+    pub(crate) sender: Option<Box<User>>,
     user_tag: Option<UserTag>,
     known_as: Option<KnownAs>,
     repeats: Option<MessageId>,
@@ -168,6 +170,7 @@ impl Node {
     }
 
     pub(crate) fn handle_introduction(&mut self, mut introduced: Introduced) {
+        introduced.sender = self.sender_at(introduced.gateway, &introduced.app);
         let link = self.links.of(&introduced.app);
         introduced.discarded = link.map_or(0, |it| it.session().introduction().discarded());
         let Introduced { app, id, peer, .. } = &introduced;
@@ -205,17 +208,19 @@ impl Node {
         if link.own_peer().is_some() {
             // The app would not use a gateway if its direct connection still worked.
             self.challenge(key);
-        } else if self.is_introducing(key) && !self.always_asks(key) {
-            self.accept_introduction(introduced, Terms::default());
         } else {
             self.admit_introduced(introduced);
         }
     }
 
     fn admit_introduced(&mut self, introduced: Introduced) {
-        match self.config.admittance {
-            Admittance::All => self.accept_introduction(introduced, Terms::default()),
-            Admittance::Ask => self.authorize_introduction(introduced),
+        if self.config.has_policy() {
+            return self.authorize_introduction(introduced);
+        }
+        let sender = introduced.sender.clone();
+        match self.terms_of_sender(&introduced.app, introduced.gateway, sender) {
+            Some(terms) => self.accept_introduction(introduced, terms),
+            None => self.refuse_introduction(&introduced, Reason::Unauthorized),
         }
     }
 
@@ -449,7 +454,7 @@ impl Node {
             return;
         };
         if !self.admit_responder(&app, gateway, info.native)
-            || self.turn_down_other_user(&app, UserTag::read(response), gateway)
+            || self.turn_down_other_user(&app, UserTag::of(&info), gateway)
         {
             return;
         }
@@ -560,15 +565,19 @@ impl Introduced {
         else {
             return None;
         };
-        let native =
-            Native::from_payload(payload).filter(|_| target.as_deref() == Some(INTRODUCE))?;
+        if target.as_deref() != Some(INTRODUCE) {
+            return None;
+        }
+        let info = PeerInfo::from_introduction(payload).ok()?;
+        let native = info.native?;
         Some(Self {
             app: message.from.clone(),
             id: message.id.clone(),
             gateway,
             peer,
             native,
-            user_tag: UserTag::read(payload),
+            sender: None,
+            user_tag: UserTag::of(&info),
             known_as: KnownAs::read(payload),
             discarded: 0,
             repeats: payload.decode().ok().map(|it: Repeat| it.repeats),

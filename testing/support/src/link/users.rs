@@ -1,4 +1,4 @@
-//! A server that isolates its users, its gateway, and tabs such as `ann/1`.
+//! A server whose policy names principals, its gateway, and tabs such as `ann/1`.
 
 use nacp_link::{Admittance, Config, Event, Request, Requested, Terms, Verdict};
 use nacp_proto::{Headers, Payload, RequestKind};
@@ -25,8 +25,8 @@ impl Users {
             quiet("g").is_gateway(true),
         ];
         let mut world = World::with(core.into_iter().chain(tabs.iter().map(|tab| quiet(tab))));
-        world.node(SERVER).isolate_users(|user| {
-            let mut bytes = user.as_str().bytes();
+        world.node(SERVER).tag_users(|user| {
+            let mut bytes = user.bytes();
             std::array::from_fn(|_| bytes.next().unwrap_or(0))
         });
         world.link(SERVER, GATEWAY);

@@ -140,7 +140,6 @@ pub(super) async fn serve(peer: PeerId, addr: SocketAddr, folder: &Path) -> Resu
     let collector = Collector::default();
     let server = secured(builder(peer, SERVER), folder)
         .handlers(collector.clone().into_handlers())
-        .isolate_users()
         .rights(Grants::new(
             Allowed::default().call("*").run("*").hear("news:*"),
         ))

@@ -83,7 +83,6 @@ async fn serve(
     tokio::spawn(reload(config.clone()));
     let app = (link.builder("control"))
         .policy_with(move |applicant| ready(admit(&secret, &applicant)))
-        .isolate_users()
         .handlers(Server { table, config }.into_handlers())
         .listen(address)
         .start()

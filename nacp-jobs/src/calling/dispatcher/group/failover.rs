@@ -58,8 +58,7 @@ impl Group {
 
     pub(super) fn admits(&self, io: &mut Io, app: &AppId) -> bool {
         let is_among = |among: &AppId| app.lookup(|name| (name == among).then_some(())).is_some();
-        self.among.as_ref().is_none_or(is_among)
-            && io.may_offer(app, &self.name, self.among.is_some())
+        self.among.as_ref().is_none_or(is_among) && io.may_offer(app, &self.name)
     }
 
     pub(super) fn handle_departure(&mut self, cx: &mut Context<'_>, app: &AppId) {

@@ -6,6 +6,7 @@ use super::{BatchEvent, Batches, Group, Scoped, groups_of};
 use crate::hub::catalog::losses::{Empty, Losses, Standing};
 use crate::hub::catalog::stub::Outline;
 use crate::ids::JobId;
+use crate::owner::scope;
 use crate::wire::history::JobStage;
 
 /// The most keys of lost jobs that all batches together remember.
@@ -169,8 +170,12 @@ impl Batches {
     }
 
     fn is_vacant(&self, batch: &str, scope: Option<&Text>) -> bool {
-        self.in_scope(batch, scope)
-            .all(|(_, it)| it.is_empty() && it.expiry.is_none())
+        // A batch continues from an earlier scope in a present one.
+        let mut parts = self.named(batch).filter(|(group, _)| {
+            let other = group.scope.as_ref();
+            scope::includes(scope, other) || scope::includes(other, scope)
+        });
+        parts.all(|(_, it)| it.is_empty() && it.expiry.is_none())
     }
 
     pub(super) fn vacancy(&self, scoped: Scoped) -> Option<BatchEvent> {
@@ -186,7 +191,7 @@ impl Batches {
     pub(in crate::hub) fn forget(&mut self, Vacancy(scoped, losses): &Vacancy) {
         let groups = || self.in_scope(&scoped.0, scoped.1.as_ref());
         let last_loss = groups().map(|(_, it)| it.last_loss).max();
-        if self.waiting.contains_key(scoped)
+        if self.is_waited_for(scoped)
             || last_loss > Some(*losses)
             || !self.is_vacant(&scoped.0, scoped.1.as_ref())
         {

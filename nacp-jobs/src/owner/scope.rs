@@ -1,0 +1,105 @@
+//! How a job records whom it belongs to: the scope of its key (specification, 20.2.4 and 20.2.6).
+//!
+//! Stores of 0.2.7 and before hold *earlier* scopes: none for the keys that all callers shared, an app id or a prefix for private keys,
+//! and a padded name for an isolated user.
+
+use nacp_link::{Role, User};
+use nacp_proto::{AppId, Text};
+
+use crate::io::Io;
+
+/// Begins every scope that is not an earlier one.
+const MARK: char = '\0';
+const LOCAL: &str = "\0";
+const STRANGERS: &str = "\0*";
+
+/// The length of an isolated user's earlier scope, which no app id can have.
+const PADDED_BYTES: usize = AppId::MAX_BYTES + 1;
+
+/// Returns the scope of this app's own jobs, which are the local user's.
+pub(crate) const fn local() -> Text {
+    Text::from_static(LOCAL)
+}
+
+/// Returns the scope of the jobs that an app starts. One without a user is refused before that.
+pub(crate) fn of(io: &Io, app: &AppId) -> Text {
+    let user = io.node.user_of(app);
+    match user.and_then(|user| io.node.owner_of(user)) {
+        Some(owner) => Text::format(format_args!("{MARK}{}", owner.as_str())),
+        None if user.map(User::role) == Some(Role::Local) || app == io.node.app_id() => local(),
+        None => Text::from_static(STRANGERS),
+    }
+}
+
+/// Returns the earlier scopes in which an app finds a key that its own lacks, in order.
+pub(crate) fn earlier(io: &Io, app: &AppId) -> impl Iterator<Item = Option<Text>> + use<> {
+    let user = io.node.user_of(app);
+    let padded = user.and_then(User::id).map(|user| {
+        let padding = ".".repeat(AppId::MAX_BYTES - user.as_str().len());
+        Text::format(format_args!("{}|{padding}", user.as_str()))
+    });
+    let shared = user.and_then(|user| io.node.owner_of(user).filter(|it| it != user.subject()));
+    let names = shared.into_iter().chain([app.clone()]);
+    // An app must not reach a present scope by taking it for its id.
+    let private = names
+        .map(|it| Text::new(it.as_str()))
+        .filter(|it| is_earlier(Some(it)));
+    padded.into_iter().chain(private).map(Some).chain([None])
+}
+
+pub(crate) fn is_earlier(scope: Option<&Text>) -> bool {
+    scope.is_none_or(|scope| !scope.starts_with(MARK))
+}
+
+/// Returns whether an app finds the keys of this scope.
+pub(crate) fn is_reached(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
+    match scope {
+        None => true,
+        Some(_) if is_earlier(scope) => earlier(io, app).any(|it| it.as_ref() == scope),
+        Some(scope) => *scope == of(io, app),
+    }
+}
+
+/// Returns whether all jobs of a scope belong to whoever reaches it.
+pub(crate) fn is_private(scope: Option<&Text>) -> bool {
+    scope.is_some_and(|scope| ![LOCAL, STRANGERS].contains(&scope.as_str()))
+}
+
+/// Returns whether a job that waits for a batch in `scope` also waits for that batch's jobs in `other`.
+pub(crate) fn includes(scope: Option<&Text>, other: Option<&Text>) -> bool {
+    let owner = scope.and_then(|it| it.strip_prefix(MARK));
+    scope == other || owner.is_some_and(|owner| other.is_none_or(|other| other == owner))
+}
+
+/// Returns the verified owner whose scope this is.
+pub(crate) fn owner(scope: Option<&Text>) -> Option<AppId> {
+    let scope = scope?;
+    let padded = || {
+        let name = scope.trim_end_matches('.').strip_suffix('|');
+        name.filter(|_| scope.len() == PADDED_BYTES)
+    };
+    // The local user's and the strangers' leave no valid id.
+    AppId::new(scope.strip_prefix(MARK).or_else(padded)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scope_names_its_verified_owner() {
+        let padded = format!("{:.<256}", "a|..|");
+        for (scope, expected) in [
+            ("\0user:ann", Some("user:ann")),
+            ("\0team/*", Some("team/*")),
+            (&padded, Some("a|..")),
+            (LOCAL, None),
+            (STRANGERS, None),
+            ("ann", None),
+            ("ann|", None),
+        ] {
+            let found = owner(Some(&Text::new(scope)));
+            assert_eq!(found.as_ref().map(AppId::as_str), expected, "{scope:?}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Sender notices: a gateway tells an app which user it has admitted (specification, 20.4).
+
+use hashbrown::HashMap;
+use nacp_proto::{AppId, Body, Decoded, Lane, Payload, Text};
+
+use super::relay::establishes_route;
+use crate::ids::LinkKey;
+use crate::node::Node;
+use crate::user::Notice;
+use crate::{Cause, PeerId, Role, User};
+
+pub(super) const SENDER: &str = "NApp.sender";
+
+/// One entry is allowed for so many bytes of `memory_max`.
+const MEMORY_PER_ENTRY: u64 = 4 << 10;
+
+/// As which user each connection knows each sender. Forgetting an entry only costs another notice.
+#[derive(Debug)]
+pub(crate) struct Senders {
+    told: HashMap<(PeerId, AppId), User>,
+    capacity: usize,
+}
+
+impl Senders {
+    pub(crate) fn new(memory_max: u64) -> Self {
+        Self {
+            told: HashMap::new(),
+            capacity: (memory_max / MEMORY_PER_ENTRY)
+                .try_into()
+                .unwrap_or(usize::MAX),
+        }
+    }
+
+    fn insert(&mut self, pair: (PeerId, AppId), user: User) {
+        if self.told.len() >= self.capacity {
+            self.told.clear();
+        }
+        self.told.insert(pair, user);
+    }
+}
+
+impl Node {
+    /// Queues the notice that must precede a relayed message, if any. Returns `false` if the message must be dropped.
+    pub(super) fn name_sender(
+        &mut self,
+        route: PeerId,
+        decoded: &Decoded,
+        share: (LinkKey, u64),
+    ) -> bool {
+        let info = self.link_at(route).and_then(|link| link.session().info());
+        if !info.is_some_and(|info| info.reads_senders) {
+            return true;
+        }
+        let (from, to) = (decoded.envelope().from, decoded.envelope().to);
+        let Some((user, is_native)) = self.sender_of(from, share.0) else {
+            // Its last messages may follow the news that it has left, but nothing may begin without its user.
+            return decoded.envelope().id.sequence().is_some() && !establishes_route(decoded);
+        };
+        let stranger;
+        let user = match user {
+            Some(user) => user,
+            None => {
+                stranger = User::of_app(Role::Stranger, from);
+                &stranger
+            }
+        };
+        let pair = (route, from.clone());
+        if is_native && !establishes_route(decoded) && self.senders.told.get(&pair) == Some(user) {
+            return true;
+        }
+        let (user, named) = (user.clone(), self.with_owner(user));
+        if self.peers.get(route).and_then(|peer| peer.sender(from)) != Some(&named) {
+            let notice = Notice {
+                app: from.clone(),
+                user: named,
+            };
+            if !self.send_notice(route, to, notice, share) {
+                return false;
+            }
+        }
+        self.senders.insert(pair, user);
+        true
+    }
+
+    /// Returns a sender's user, if its gateway has named one, and whether it is native. `None` if it is no known member.
+    fn sender_of(&self, app: &AppId, source: LinkKey) -> Option<(Option<&User>, bool)> {
+        if let Some(link) = self.links.get(source) {
+            return Some((link.user(), link.session().is_native()));
+        }
+        let (_, member) = self.fabric.as_ref()?.find(app)?;
+        Some((member.user.as_ref(), member.instance.is_some()))
+    }
+
+    /// Returns a user as other nodes must see it, which do not have this one's rights.
+    pub(super) fn with_owner(&self, user: &User) -> User {
+        User {
+            owner: self.owner_of(user).filter(|owner| *owner != user.name),
+            ..user.clone()
+        }
+    }
+
+    /// Queues a notice as if its app had sent it, so that it shares the order and the limit of that app's messages.
+    fn send_notice(
+        &mut self,
+        route: PeerId,
+        to: &AppId,
+        notice: Notice,
+        share: (LinkKey, u64),
+    ) -> bool {
+        let id = self.out.id();
+        let body = Body::Notify {
+            parent_id: id.clone(),
+            target_sub_name: Text::from_static(SENDER),
+            hit_sub_name: Text::from_static(SENDER),
+            payload: Payload::binary(&notice).unwrap_or_default(),
+            seq: None,
+            joined: None,
+        };
+        let message = self.out.message(id, to, body);
+        let encoded = self.out.encode(&message);
+        let Some(peer) = self.peers.get_mut(route) else {
+            return false;
+        };
+        let is_taken = peer.relay(Lane::Bulk, encoded, share, &mut self.out);
+        if is_taken {
+            peer.set_notice(notice);
+        }
+        is_taken
+    }
+
+    /// Handles a notice from one of our gateways.
+    pub(super) fn handle_sender(&mut self, gateway: LinkKey, notice: Notice) {
+        if let Some((key, link)) = self.links.find(&notice.app)
+            && link.gateway() == Some(gateway)
+            && self.admitted.sender(key) != Some(&notice.user)
+        {
+            // What follows would pass for the messages of the previous user.
+            self.take_offline(key, Cause::Reintroduced);
+        }
+        let peer = self.links.own_peer(gateway);
+        if let Some(peer) = peer.and_then(|peer| self.peers.get_mut(peer)) {
+            peer.set_notice(notice);
+        }
+    }
+
+    /// Returns the user that a gateway has named for the message of `app` that is being handled.
+    pub(crate) fn sender_at(&self, gateway: LinkKey, app: &AppId) -> Option<Box<User>> {
+        let peer = self.peers.get(self.links.own_peer(gateway)?)?;
+        peer.sender(app).cloned().map(Box::new)
+    }
+}
