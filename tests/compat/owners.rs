@@ -28,14 +28,13 @@ enum Mode {
 impl Mode {
     fn server(self) -> Result<Builder> {
         let builder = NApp::builder("server").listen("127.0.0.1:0");
-        let private = Allowed::default().call("*").run("*").private_keys();
+        let private = Allowed::default().call("*").run("*");
         let grants = Grants::new(private.clone());
         grants.set("backend/*".parse()?, private.shared_jobs());
         Ok(match self {
             Self::Open => builder,
-            Self::Policy => builder.policy_with(admit),
+            Self::Policy | Self::Isolated => builder.policy_with(admit),
             Self::Private => builder.policy_with(admit).rights(grants),
-            Self::Isolated => builder.policy_with(admit),
         })
     }
 }

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use flate2::read::GzDecoder;
-use nacp::auth::{Allowed, Grants};
 use nacp::hub::{
     AttemptEnd, BulkAction, HubConfig, HubJob, HubSchedule, JobOptions, JobQuery, JobSelection,
     JobStage, Recurrence,
@@ -43,7 +42,7 @@ async fn a_full_store_gives_its_results_and_is_raised_once_deleting_has_made_roo
         assert_eq!(cluster.format(), 1);
         assert_eq!(apply_to_all(&caller, BulkAction::Delete).await, [3, 0]);
         pass(60).await;
-        assert_eq!(cluster.format(), 6);
+        assert_eq!(cluster.format(), 7);
         Ok(())
     })
     .await
@@ -268,7 +267,7 @@ async fn a_store_in_the_current_format_opens_whole() -> Outcome {
 }
 
 fn configure(cluster: &mut Cluster) {
-    cluster.grants = Grants::new(Allowed::everything().private_keys());
+    cluster.has_users = true;
     cluster.config.jobs[0].retries = 1;
     cluster.config.jobs[0].retry_delay = secs(100);
 }
@@ -332,7 +331,7 @@ async fn open(cluster: &mut Cluster, path: &Path) -> Result<NApp, nacp::store::O
     let entries = JobStore::open(path)?.load().await.unwrap();
     fill(cluster.database.open(), entries).await;
     let caller = cluster.start().await;
-    assert_eq!(cluster.format(), 6);
+    assert_eq!(cluster.format(), 7);
     Ok(caller)
 }
 

@@ -16,12 +16,21 @@ use futures_util::{TryStreamExt as _, stream};
 use nacp::auth::{Admission, Applicant};
 use nacp::connection::RequestHeaders;
 use nacp::service::{Resume, Source, Watch, resume};
-use nacp::{CallError, NApp, RequestError, Undelivered};
+use nacp::{Builder, CallError, NApp, RequestError, Undelivered};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use notes::{Line, NotesClient, NotesError};
+
+/// The release needs this call, and its own method takes precedence. The current code always isolates its users.
+trait IsolateUsers: Sized {
+    fn isolate_users(self) -> Self {
+        self
+    }
+}
+
+impl IsolateUsers for Builder {}
 
 /// Takes the user from the cookie. Behind a gateway, which passes no cookie on, the app `ann/tab` belongs to `ann`.
 async fn admit(applicant: Applicant) -> Admission {
