@@ -95,6 +95,9 @@ pub struct User {
     pub(crate) owner: Option<AppId>,
     /// Whether what is sent to the link's app id is meant for this user (specification, 20.1.7).
     pub(crate) is_addressable: bool,
+    /// Whether it has a principal, and a policy has verified its app id too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_id_verified: bool,
     /// Whether it is a web page or an HTTP client.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_web: bool,
@@ -107,6 +110,7 @@ impl User {
             name: app.clone(),
             owner: None,
             is_addressable: true,
+            is_id_verified: false,
             is_web: false,
         }
     }
@@ -122,6 +126,7 @@ impl User {
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         Ok(Self {
             is_addressable: is_id_verified || is_under_name || digits >= RANDOM_DIGITS,
+            is_id_verified,
             ..Self::of_app(Role::Verified, &UserId::of_principal(principal)?.0)
         })
     }

@@ -1,7 +1,7 @@
 //! Deterministic simulation of callers, workers, dispatchers and gateways.
 //!
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
-//! checks the resulting [`history`]. [`streams`] and `visits` have worlds of their own.
+//! checks the resulting [`history`]. [`streams`], [`owners`] and `visits` have worlds of their own.
 //!
 //! [`nacp_test_support::seeds`] chooses the seeds. A replay shrinks its scenario if that fails, and prints the history.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -18,6 +18,7 @@ mod history;
 mod hub;
 mod leaks;
 mod oracle;
+mod owners;
 mod rng;
 mod scenario;
 mod stored;

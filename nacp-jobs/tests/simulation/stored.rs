@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nacp_jobs::Failure;
+use nacp_jobs::{Change, Failure, HubIndex};
 use nacp_proto::{MessageId, Payload};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -14,6 +14,8 @@ pub(crate) const ARGUMENT: u8 = 1;
 pub(crate) const CHECKPOINT: u8 = 2;
 pub(crate) const RESULT: u8 = 3;
 pub(crate) const SUMMARY: u8 = 7;
+/// Precedes the scope at the end of an entry's key.
+pub(crate) const SCOPE: u8 = 0xff;
 /// The key of the one entry that belongs to no job.
 pub(crate) const UPTIME: &[u8] = b"uptime";
 
@@ -38,6 +40,7 @@ impl Record {
     }
 }
 
+/// Returns the key of an entry without a scope, as 0.2.7 has stored those that all callers shared.
 pub(crate) fn entry_key(field: u8, name: &str, key: &str) -> Vec<u8> {
     [
         &[field, 0, 0, 0, name.len() as u8],
@@ -49,7 +52,8 @@ pub(crate) fn entry_key(field: u8, name: &str, key: &str) -> Vec<u8> {
 
 /// Returns the job name and the idempotency key.
 pub(crate) fn parse_key(entry: &[u8]) -> (&str, &str) {
-    std::str::from_utf8(&entry[5..])
+    let unscoped = entry[5..].split(|byte| *byte == SCOPE).next().unwrap();
+    std::str::from_utf8(unscoped)
         .unwrap()
         .split_at(entry[4].into())
 }
@@ -65,7 +69,12 @@ pub(crate) fn read(entries: &Entries, name: &str, key: &str) -> Record {
         verdict: String,
     }
 
-    let field = |field| entries.get(&entry_key(field, name, key)).map(Vec::as_slice);
+    let field = |field| {
+        let (first, last) = (entry_key(field, name, key), [SCOPE, u8::MAX]);
+        let mut found = entries.range(first.clone()..[&first[..], &last].concat());
+        let found = found.find(|(entry, _)| parse_key(entry) == (name, key));
+        found.map(|(_, value)| value.as_slice())
+    };
     if let Some(Header { id, starts }) = field(HEADER).map(decode) {
         return Record::Unfinished {
             request: id,
@@ -91,4 +100,31 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {
         .unwrap()
         .decode()
         .unwrap()
+}
+
+pub(crate) fn commit(store: &mut Entries, changes: &[Change]) {
+    for (key, value) in changes {
+        match value {
+            Some(value) => store.insert(key.clone(), value.as_cbor().to_vec()),
+            None => store.remove(key),
+        };
+    }
+}
+
+/// Reads a hub's store as its start does. Also returns how many records that has scanned.
+pub(crate) fn load_hub(store: &Entries) -> (HubIndex, usize) {
+    let (mut index, mut start, mut scanned) = (HubIndex::default(), Vec::new(), 0);
+    while let Some((range, limit)) = index.next_scan(&start, 7) {
+        let entries = store.range(range.clone()).take(limit);
+        let mut entries: Vec<_> = entries
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        start = entries
+            .last()
+            .map_or(range.end, |(key, _)| [key, &[0][..]].concat());
+        scanned += entries.iter().filter(|it| it.0.starts_with(b"HR")).count();
+        entries.retain(|(key, _)| index.needs(key));
+        index.extend(entries).unwrap();
+    }
+    (index, scanned)
 }

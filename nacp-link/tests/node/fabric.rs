@@ -51,7 +51,8 @@ fn apps_at_two_gateways_call_each_other() {
     let bytes = |wire: usize, from: usize| {
         let crossings = world.crossings_since(mark, wire, from);
         let bytes = crossings.map(|crossing| crossing.bytes.clone());
-        bytes.collect::<Vec<_>>()
+        let is_notice = |bytes: &[u8]| bytes.windows(11).any(|it| it == b"NApp.sender");
+        bytes.filter(|it| !is_notice(it)).collect::<Vec<_>>()
     };
     assert_eq!(bytes(0, 0), bytes(1, 1), "byte for byte");
     assert_eq!(bytes(1, 0), bytes(0, 1), "and back");

@@ -49,6 +49,7 @@ mod reports;
 mod requests;
 mod restarts;
 mod resubscribing;
+mod senders;
 mod session_loss;
 mod settings;
 mod settlement;

@@ -8,12 +8,9 @@ const SERVER: usize = 0;
 const CLIENT: usize = 1;
 const GATEWAY: usize = 2;
 
-fn start(has_terms: bool) -> World {
+fn start() -> World {
     let server = quiet("s").admittance(Admittance::Ask);
     let mut world = World::with([server, quiet("c"), quiet("g").is_gateway(true)]);
-    if has_terms {
-        world.node(SERVER).enable_terms();
-    }
     set_verdict(&mut world, Verdict::Admit);
     world
 }
@@ -65,9 +62,9 @@ fn lose_client(world: &mut World) -> (Hand, Hand) {
 
 #[test]
 fn neither_a_revoked_app_nor_its_namesake_resumes_until_it_is_admitted() {
-    for case in 0..8 {
-        let [has_terms, is_direct, is_namesake] = [1, 2, 4].map(|bit| case & bit != 0);
-        let mut world = start(has_terms);
+    for case in 0..4 {
+        let [is_direct, is_namesake] = [1, 2].map(|bit| case & bit != 0);
+        let mut world = start();
         world.link(SERVER, GATEWAY);
         let wire = world.link(CLIENT, if is_direct { SERVER } else { GATEWAY });
         world.signal(CLIENT, "s", "early");
@@ -92,16 +89,41 @@ fn neither_a_revoked_app_nor_its_namesake_resumes_until_it_is_admitted() {
 }
 
 #[test]
-fn an_app_that_we_addressed_first_or_dialled_needs_no_admission() {
-    for case in 0..4 {
-        let [has_terms, is_dialled] = [1, 2].map(|bit| case & bit != 0);
-        let mut world = start(has_terms);
+fn an_app_that_we_addressed_first_needs_no_admission_to_receive() {
+    let mut world = start();
+    set_verdict(&mut world, Verdict::Refuse);
+    world.link(SERVER, GATEWAY);
+    world.link(CLIENT, GATEWAY);
+    let token = world.signal(SERVER, "c", "first");
+    world.advance(secs(2));
+    assert_eq!(world.outcome(SERVER, token), "delivered");
+}
+
+#[test]
+fn a_refused_app_that_we_addressed_first_is_served_once_the_policy_admits_it() {
+    let mut world = start();
+    set_verdict(&mut world, Verdict::Refuse);
+    world.link(SERVER, GATEWAY);
+    world.link(CLIENT, GATEWAY);
+    world.signal(SERVER, "c", "first");
+    world.advance(secs(2));
+    let refused = world.request(CLIENT, "s", "refused");
+    world.advance(secs(2));
+    assert_eq!(world.outcome(CLIENT, refused), "not ok: forbidden");
+    set_verdict(&mut world, Verdict::Admit);
+    world.request(CLIENT, "s", "admitted");
+    world.advance(secs(2));
+    assert_eq!(world.handled(SERVER), ["admitted"]);
+}
+
+#[test]
+fn an_admitted_app_resumes_through_a_gateway_without_the_policy_only_if_we_dial_it() {
+    for (is_dialled, outcome) in [(true, "delivered"), (false, "pending")] {
+        let mut world = start();
         world.link(SERVER, GATEWAY);
         world.link(CLIENT, GATEWAY);
-        if !is_dialled {
-            world.signal(SERVER, "c", "first");
-            world.run();
-        }
+        world.signal(SERVER, "c", "first");
+        world.run();
         let wire = world.link(CLIENT, SERVER);
         if is_dialled {
             let now = world.now();
@@ -111,18 +133,19 @@ fn an_app_that_we_addressed_first_or_dialled_needs_no_admission() {
         world.cut(wire);
         let token = world.signal(SERVER, "c", "second");
         world.advance(secs(2));
-        assert_eq!(world.outcome(SERVER, token), "delivered", "{case}");
+        assert_eq!(world.outcome(SERVER, token), outcome);
     }
 }
 
 #[test]
 fn an_app_that_answers_as_a_foreign_one_is_put_to_the_policy() {
     for (verdict, handled) in [(Verdict::Refuse, &[][..]), (Verdict::Admit, &["after"])] {
-        let mut world = start(false);
+        let mut world = start();
         let (gateway, _) = lose_client(&mut world);
         set_verdict(&mut world, verdict);
         relay(&mut world, &gateway, signal("before"));
-        for _ in 0..2 {
+        // The first makes the server ask, and the second replaces the link, whose user was verified.
+        for _ in 0..3 {
             answer_introduction(&mut world, &gateway, Decl::default().to_payload());
         }
         relay(&mut world, &gateway, signal("after"));
@@ -132,7 +155,7 @@ fn an_app_that_answers_as_a_foreign_one_is_put_to_the_policy() {
 
 #[test]
 fn the_link_that_replaces_a_displaced_one_needs_admission_too() {
-    let mut world = start(false);
+    let mut world = start();
     let (gateway, first) = lose_client(&mut world);
     let mut second = world.hand(SERVER, "c");
     second.restart();
@@ -148,7 +171,7 @@ fn the_link_that_replaces_a_displaced_one_needs_admission_too() {
 
 #[test]
 fn a_refused_introduction_on_the_links_route_takes_it_offline() {
-    let mut world = start(false);
+    let mut world = start();
     let (gateway, mut client) = lose_client(&mut world);
     answer_introduction(&mut world, &gateway, client.info().to_introduction());
     answer_introduction(&mut world, &gateway, client.info().to_introduction());
@@ -162,7 +185,7 @@ fn a_refused_introduction_on_the_links_route_takes_it_offline() {
 
 #[test]
 fn a_verdict_about_one_gateway_does_not_apply_to_another() {
-    let mut world = start(false);
+    let mut world = start();
     world.sites[SERVER].verdict = None;
     let client = world.hand(SERVER, "c");
     for name in ["g", "h"] {
@@ -176,7 +199,7 @@ fn a_verdict_about_one_gateway_does_not_apply_to_another() {
 
 #[test]
 fn an_app_that_is_not_admitted_cannot_fail_a_call_with_no_route() {
-    let mut world = start(false);
+    let mut world = start();
     let gateway = world.chosen(SERVER, "g", true);
     let wire = world.link(CLIENT, SERVER);
     let token = world.request(SERVER, "c", "open");
@@ -190,7 +213,7 @@ fn an_app_that_is_not_admitted_cannot_fail_a_call_with_no_route() {
 
 #[test]
 fn an_app_is_asked_once_to_replay_what_it_has_sent_while_the_policy_decided() {
-    let mut world = start(true);
+    let mut world = start();
     let (gateway, client) = lose_client(&mut world);
     world.sites[SERVER].verdict = None;
     let earlier = world.sites[SERVER].events.len();
@@ -228,8 +251,8 @@ fn a_session_that_began_for_another_user_starts_nothing() {
     ];
     for (tag, expected) in [("00", handled.as_slice()), ("ff", &[])] {
         for is_introduction in [true, false] {
-            let mut world = start(true);
-            world.node(SERVER).isolate_users(|_| [0; 16]);
+            let mut world = start();
+            world.node(SERVER).tag_users(|_| [0; 16]);
             let (gateway, client) = lose_client(&mut world);
             let mut session: serde_json::Value = client.info().to_introduction().decode().unwrap();
             session["knownAs"] = tag.repeat(16).into();
@@ -254,7 +277,7 @@ fn a_session_that_began_for_another_user_starts_nothing() {
 
 #[test]
 fn no_message_overtakes_one_that_was_dropped_while_the_policy_decided() {
-    let mut world = start(true);
+    let mut world = start();
     let (gateway, client) = lose_client(&mut world);
     world.sites[SERVER].verdict = None;
     introduce(&mut world, &gateway, &client);

@@ -165,7 +165,8 @@ fn an_introduction_that_waits_behind_a_burst_does_not_cut_the_gateway_off() {
 
 /// Returns for an introduction, and for its repeats after 1 s, just under 5 s and 5 s, whether a waiting signal is sent.
 fn sends_after_introductions(is_new_session: bool) -> Vec<bool> {
-    let mut world = World::with([quiet("a")]);
+    // This gateway names no users, so only a stranger keeps its link there.
+    let mut world = World::with([quiet("a").admittance(nacp_link::Admittance::Strangers)]);
     let (gateway, mut app) = (world.chosen(0, "g", true), world.native(0, "b"));
     app.hang_up(&mut world);
     world.signal(0, "b", "waiting");

@@ -14,14 +14,13 @@ const GATEWAY: usize = 2;
 
 fn start() -> World {
     let server = quiet("s").admittance(Admittance::Ask);
-    let mut world = World::with([server, quiet("c"), quiet("g").is_gateway(true)]);
-    world.node(SERVER).enable_terms();
-    world
+    World::with([server, quiet("c"), quiet("g").is_gateway(true)])
 }
 
 fn user(name: Option<&'static str>) -> Terms {
     let mut terms = Terms::default();
     (terms.principal, terms.value) = (name.map(Into::into), name.map(PolicyValue::new));
+    terms.is_id_verified = true;
     terms
 }
 
@@ -180,7 +179,7 @@ fn a_refused_app_does_not_regain_its_link_through_a_gateway() {
 }
 
 #[test]
-fn an_app_that_we_address_first_gets_its_terms_and_needs_no_admission() {
+fn an_app_that_we_address_first_gets_its_terms_or_can_only_respond() {
     for (verdict, expected) in [(Verdict::Admit, Some("ann")), (Verdict::Refuse, None)] {
         let mut world = start();
         world.link(SERVER, GATEWAY);
@@ -190,7 +189,11 @@ fn an_app_that_we_address_first_gets_its_terms_and_needs_no_admission() {
         world.request(CLIENT, "s", "reply");
         world.run();
         assert_eq!(world.outcome(SERVER, token), "delivered");
-        assert_eq!(value(&world, "reply"), expected);
+        let is_handled = world.handled(SERVER) == ["reply"];
+        assert_eq!(
+            is_handled.then(|| value(&world, "reply")),
+            expected.map(Some)
+        );
     }
 }
 

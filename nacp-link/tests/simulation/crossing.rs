@@ -38,9 +38,6 @@ impl Run {
             0 => quiet(APPS[site]),
             _ => quiet(APPS[site]).admittance(Admittance::Ask),
         }));
-        for site in (0..2).filter(|site| policies[*site] == 2) {
-            world.node(site).enable_terms();
-        }
         let ways = [(0, "g"), (1, "g"), (0, "h"), (1, "h")].map(|(site, gateway)| {
             let hand = world.chosen(site, gateway, true);
             hand.ack_all(&mut world, false);

@@ -433,9 +433,6 @@ impl Run {
         let wanted = Interest::message(MessageReport::SignalError)
             .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
-        if self.plan.has_terms() {
-            self.world.node(host).enable_terms();
-        }
         if self.plan.is_at_most_once() {
             self.world.node(host).enable_at_most_once();
             self.checks.is_at_most_once = true;

@@ -23,6 +23,8 @@ impl Run {
         let user = (process + era) % 3;
         let mut terms = Terms::default();
         terms.principal = (user > 0).then(|| user.to_string().into());
+        // `verdict` has checked its secret.
+        terms.is_id_verified = true;
         terms.value = Some(PolicyValue::new(user));
         terms.expiry = self.lifetime().map(|lifetime| self.world.now() + lifetime);
         terms

@@ -113,7 +113,15 @@ fn the_caller_with_the_most_outcomes_loses_its_oldest() {
         );
     }
     for work in 0..4 {
-        scenario.submit(1000, Call { work, ..join() });
+        let caller = CALLERS[work.min(1)];
+        scenario.submit(
+            1000,
+            Call {
+                caller,
+                work,
+                ..join()
+            },
+        );
     }
     // The oracle allows no eviction.
     let mut world = World::new(scenario);

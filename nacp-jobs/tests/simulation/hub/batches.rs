@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_jobs::{BatchInfo, Change, JobStage};
 
-use super::rig::commit;
 use super::{Stored, job_of};
 use crate::stored::Entries;
+use crate::stored::commit;
 
 /// A key that has been in a batch since that last had no jobs.
 #[derive(Debug)]

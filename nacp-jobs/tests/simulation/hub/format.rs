@@ -17,8 +17,8 @@ fn a_hub_refuses_a_store_that_it_would_misread() {
         Err(HubStoreError::Foreign)
     );
     assert_eq!(
-        open(b"HM", "a166666f726d617407"),
-        Err(HubStoreError::NewerFormat(7))
+        open(b"HM", "a166666f726d617408"),
+        Err(HubStoreError::NewerFormat(8))
     );
     assert_eq!(open(b"HM", "a166"), Err(HubStoreError::Damaged));
     assert_eq!(

@@ -3,14 +3,14 @@
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{
-    BatchInfo, BulkAction, Change, Config, Effect, Endpoint, HubConfig, HubIndex, JobOptions,
-    JobPage, JobQuery, JobSelection, RunId, wire,
+    BatchInfo, BulkAction, Change, Config, Effect, Endpoint, HubConfig, JobOptions, JobPage,
+    JobQuery, JobSelection, RunId, wire,
 };
 use nacp_link::{Answer, Node, Origin, PeerId, Source, Token, Transmit};
 use nacp_proto::{Accepted, AppId, Decl, Entry, Inbound, Message, Payload};
 use serde::Serialize;
 
-use crate::stored::Entries;
+use crate::stored::{Entries, commit, load_hub};
 
 /// How long a write that only accepts jobs may wait.
 pub(super) const LINGER: Duration = Duration::from_millis(2);
@@ -103,20 +103,8 @@ impl Hub {
     }
 
     pub(super) fn restart(&mut self) {
-        let (mut index, mut start) = (HubIndex::default(), Vec::new());
-        (self.boots, self.scanned, self.fetched) = (self.boots + 1, 0, 0);
-        while let Some((range, limit)) = index.next_scan(&start, 7) {
-            let entries = self.store.range(range.clone()).take(limit);
-            let mut entries: Vec<_> = entries
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect();
-            start = entries
-                .last()
-                .map_or(range.end, |(key, _)| [key, &[0][..]].concat());
-            self.scanned += entries.iter().filter(|it| it.0.starts_with(b"HR")).count();
-            entries.retain(|(key, _)| index.needs(key));
-            index.extend(entries).unwrap();
-        }
+        let (mut index, scanned) = load_hub(&self.store);
+        (self.boots, self.scanned, self.fetched) = (self.boots + 1, scanned, 0);
         if let Some((segment_jobs, hash_mask)) = self.archive {
             index.archive_eagerly(segment_jobs, hash_mask);
         }
@@ -327,14 +315,5 @@ impl Worker {
             }
         }
         has_sent
-    }
-}
-
-pub(super) fn commit(store: &mut Entries, changes: &[Change]) {
-    for (key, value) in changes {
-        match value {
-            Some(value) => store.insert(key.clone(), value.as_cbor().to_vec()),
-            None => store.remove(key),
-        };
     }
 }

@@ -119,7 +119,7 @@ impl<'a> Oracle<'a> {
 
     fn check_commit(&mut self, entry: &'a Entry, state: &State) {
         require(
-            state.format == 6,
+            state.format == 7,
             "16.7 a written store does not name the current format",
             entry,
         );

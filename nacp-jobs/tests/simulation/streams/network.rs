@@ -1,10 +1,11 @@
 //! Connections that are slow and break, and a gateway that loses, repeats and reorders what it relays.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
 use nacp_link::{DialId, Node, Origin, OverflowPolicy, PeerId, Reason, Source, Transmit};
-use nacp_proto::{Accepted, Body, Decoded, Inbound, Message, MessageId};
+use nacp_proto::{Accepted, AppId, Body, Decoded, Inbound, Message, MessageId};
 
 use super::host::{Host, Input, app_id};
 use super::scenario::{GATEWAY, NAMES};
@@ -62,6 +63,8 @@ struct Socket {
     last_arrival: u64,
     /// When a slow reader will have caught up, in bytes of its rate.
     read_until: u64,
+    /// The latest sender notice about each app.
+    notices: BTreeMap<AppId, Bytes>,
 }
 
 impl Env {
@@ -164,6 +167,21 @@ impl Env {
 fn relayed_id(bytes: &Bytes) -> Option<MessageId> {
     match Message::decode(bytes) {
         Ok(Decoded::Message(it)) if it.from.as_str() != NAMES[GATEWAY] => Some(it.id.clone()),
+        _ => None,
+    }
+}
+
+fn subject_of_notice(message: &Message) -> Option<AppId> {
+    #[derive(serde::Deserialize)]
+    struct Notice {
+        app: AppId,
+    }
+    match &message.body {
+        Body::Notify {
+            target_sub_name,
+            payload,
+            ..
+        } if target_sub_name == "NApp.sender" => Some(payload.decode::<Notice>().unwrap().app),
         _ => None,
     }
 }
@@ -293,6 +311,17 @@ impl Host {
         let peer = *socket.peer.get_or_insert_with(accept);
         self.sockets.insert(peer, index);
         let decoded = Message::decode(&bytes).unwrap();
+        if let Decoded::Message(it) = &decoded
+            && env.setup.mishaps.is_some()
+        {
+            // A real gateway names the sender after the mishaps, which happen in its fabric.
+            if let Some(app) = subject_of_notice(it) {
+                socket.notices.insert(app, bytes.clone());
+            } else if let Some(bytes) = socket.notices.get(&it.from).cloned() {
+                let decoded = Message::decode(&bytes).unwrap();
+                node.handle_message(now, peer, Inbound { bytes, decoded });
+            }
+        }
         let (mut subject, mut _held) = (None, None);
         if let Decoded::Message(it) = &decoded {
             subject = request_of(it).and_then(|(id, is_part)| {

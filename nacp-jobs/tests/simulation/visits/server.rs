@@ -72,7 +72,6 @@ fn boot(rng: &mut Rng, now: Instant, at: Duration, disk: &BTreeMap<Vec<u8>, Vec<
         .rights(Some(std::sync::Arc::new(rights)));
     let node = Node::new(config, now, at.as_millis() as f64, rng.bytes()).unwrap();
     let mut endpoint = Endpoint::new(node, nacp_jobs::Config::default(), now, at);
-    endpoint.isolate_users(false).unwrap();
     endpoint.add_handler(now, JOB.into(), Some(2));
     endpoint.restore(now, disk.clone().into_iter().collect());
     endpoint
@@ -304,7 +303,7 @@ impl Server {
                 node.handle_admitted(now, it.id, Verdict::Admit, terms);
             }
             Effect::Node(Event::Request(it)) => {
-                let user = node.requesting_user(&it.running).unwrap().clone();
+                let user = node.requesting_user(&it.running).unwrap().id().unwrap();
                 let headers = it.options.unwrap().headers;
                 self.start(Task::Call(it.running), &headers, &user, &it.payload);
             }

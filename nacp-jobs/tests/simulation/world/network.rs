@@ -265,7 +265,11 @@ impl Process {
                 return env.close(index);
             };
             let bytes = encoded.to_bytes();
-            let decoded = Message::decode(&bytes).unwrap();
+            let mut decoded = Message::decode(&bytes).unwrap();
+            let hub = env.scenario.cluster.hub.as_ref();
+            if hub.is_some_and(|hub| hub.plain == Some(self.host)) {
+                forget_leases(&mut decoded);
+            }
             if env.scenario.cluster.hub.is_none()
                 && let Some(fact) = observe(self.host, &decoded)
             {
@@ -273,6 +277,16 @@ impl Process {
             }
             node.handle_message(now, peer, Inbound { bytes, decoded });
         }
+    }
+}
+
+/// Makes a worker answer `NApp.lease` as any unknown ability, which is how a hub tells a plain one.
+fn forget_leases(decoded: &mut Decoded) {
+    if let Decoded::Message(message) = decoded
+        && let Body::Request { target, .. } = &mut message.body
+        && target.as_deref() == Some("NApp.lease")
+    {
+        *target = Some("unknown".into());
     }
 }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use nacp_jobs::wire::Control;
 use nacp_jobs::{CallId, Change, Effect, Endpoint, RunId, SharedSlots};
 use nacp_link::{
-    Config, DialId, Event, JobAccess, JobAction, Node, PeerId, Rights, RunningId, Settlement,
-    Token, Wish,
+    Admittance, Config, DialId, Event, JobAccess, JobAction, Node, PeerId, Rights, RunningId,
+    Settlement, Token, Verdict, Wish,
 };
 use nacp_proto::{Accepted, AppId, Decl, Entry};
 
@@ -81,6 +81,7 @@ impl Process {
         let (cluster, now, unix) = (&env.scenario.cluster, env.now(), env.wall_clock(host));
         let config = Config::new(AppId::new(app_of(host)).unwrap())
             .rights(rights(env, host))
+            .admittance(admittance(env, host))
             .is_gateway(GATEWAYS.contains(&host))
             .decl(declaration(env, host))
             .ack_timeout(Duration::from_secs(1))
@@ -239,6 +240,11 @@ impl Process {
             Effect::Node(Event::Settled { token, settlement }) => {
                 self.settle(env, token, settlement == Settlement::Delivered)
             }
+            Effect::Node(Event::Authorize(it)) => {
+                self.endpoint
+                    .node_mut()
+                    .handle_authorized(env.now(), it.id, Verdict::Admit)
+            }
             Effect::Node(Event::Request(request)) => self.serve(env, &request),
             Effect::Node(Event::Link(change)) => env.record(
                 self.host,
@@ -283,10 +289,8 @@ impl Process {
     }
 }
 
-/// Allows everything, except that [`WATCHER`] only watches. At a worker, each app has a credential of its own.
-struct Permissions {
-    is_hub: bool,
-}
+/// Allows everything, except that [`WATCHER`] only watches.
+struct Permissions;
 
 impl Rights for Permissions {
     fn allow(&self, _: &AppId, _: Wish<'_>) -> bool {
@@ -300,26 +304,21 @@ impl Rights for Permissions {
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
         Some(app.as_str() != WATCHER || access.action == JobAction::Watch)
     }
-
-    fn principal(&self, app: &AppId) -> Option<AppId> {
-        (!self.is_hub).then(|| app.clone())
-    }
 }
 
 fn rights(env: &Env, host: Host) -> Option<Arc<dyn Rights>> {
     let (cluster, is_hub) = (&env.scenario.cluster, HUBS.contains(&host));
-    let has_shares = cluster.config.max_results < nacp_jobs::Config::default().max_results;
-    if has_shares || (is_hub && cluster.callers.contains(&WATCHER)) {
-        return Some(Arc::new(Permissions { is_hub }));
+    (is_hub && cluster.callers.contains(&WATCHER)).then(|| Arc::new(Permissions) as _)
+}
+
+/// A policy makes each caller a user of its own, with a share of the retained outcomes.
+fn admittance(env: &Env, host: Host) -> Admittance {
+    let has_shares =
+        env.scenario.cluster.config.max_results < nacp_jobs::Config::default().max_results;
+    match has_shares && WORKERS.contains(&host) {
+        true => Admittance::Ask,
+        false => Admittance::All,
     }
-    env.scenario
-        .cluster
-        .hub
-        .as_ref()
-        .filter(|hub| hub.plain == Some(host))?;
-    Some(Arc::new(|_: &AppId, wish: Wish<'_>| {
-        wish != Wish::Run("NApp.attempt")
-    }))
 }
 
 fn offered(env: &Env, host: Host) -> Vec<&'static str> {

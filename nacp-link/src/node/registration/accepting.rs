@@ -197,6 +197,9 @@ impl Node {
         let pending = self.admission.take(id);
         terms.sender = pending.as_ref().and_then(Pending::sender);
         let verdict = match pending.as_ref().and_then(|it| self.app_of(it)).cloned() {
+            Some(app) if verdict == Verdict::Refuse && self.is_vouched_for(&app, &terms) => {
+                self.identify_user(&app, Verdict::Admit, &mut terms)
+            }
             Some(app) => self.identify_user(&app, verdict, &mut terms),
             None => verdict,
         };

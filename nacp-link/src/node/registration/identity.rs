@@ -1,6 +1,6 @@
 //! Gives each link its user (specification, 20.1 and 20.3.1).
 
-use nacp_proto::{AppId, Close, Payload};
+use nacp_proto::{AppId, Close, Instance, Payload};
 
 use crate::consumer::Consumer;
 use crate::ids::LinkKey;
@@ -38,6 +38,14 @@ impl Node {
             tracing::warn!(%app, why, "refusing an app that the policy has admitted");
         }
         Verdict::Refuse
+    }
+
+    /// Returns whether a gateway confirms that this is an app that we dial, about which the policy is not asked on its own connection.
+    pub(super) fn is_vouched_for(&self, app: &AppId, terms: &Terms) -> bool {
+        let sender = terms.sender.as_deref();
+        self.gateways.is_chosen(app)
+            && terms.principal.is_none()
+            && sender.is_some_and(|it| it.role != Role::Stranger && it.name == *app)
     }
 
     /// Adds the user to revised terms. An app that cannot be that user gets none, and so loses its link.
@@ -101,9 +109,16 @@ impl Node {
     }
 
     /// Gives a link behind a gateway its user at the first admission, since the app learns the tag, and sends requests, before the link
-    /// is online here.
-    pub(super) fn fix_user(&mut self, key: LinkKey, terms: &Terms) {
-        let is_new = |link: &Link| link.user().is_none() && !link.session().is_identified();
+    /// is online here. A process that has only been allowed to respond keeps its session.
+    pub(super) fn fix_user(&mut self, key: LinkKey, instance: Option<Instance>, terms: &Terms) {
+        let is_same = |link: &Link| {
+            link.session()
+                .native()
+                .is_some_and(|it| Some(it.instance) == instance)
+        };
+        let is_new = |link: &Link| {
+            link.user().is_none() && (!link.session().is_identified() || is_same(link))
+        };
         if self.links.get(key).is_some_and(is_new) {
             self.set_user(key, terms.user.clone());
         }
@@ -129,12 +144,12 @@ impl Node {
 
     /// Returns whether a user must not have this id. It would receive our requests to the app that we dial.
     pub(super) fn is_reserved(&self, app: &AppId, user: &User) -> bool {
-        user.has_principal() && self.gateways.is_chosen(app)
+        user.has_principal() && !user.is_id_verified && self.gateways.is_chosen(app)
     }
 
     /// As [`is_reserved`](Self::is_reserved), for an app's own connection. It would also be trusted as a gateway if it claimed to be one.
     pub(super) fn is_reserved_directly(&self, app: &AppId, user: &User) -> bool {
-        (user.has_principal() || user.role == Role::Stranger) && self.gateways.is_chosen(app)
+        self.is_reserved(app, user) || (user.role == Role::Stranger && self.gateways.is_chosen(app))
     }
 
     /// Records that we dial an app, and takes its id from any user that has it.

@@ -155,7 +155,7 @@ impl Node {
         if self.config.has_policy() {
             self.admitted.set_offer(key, via, terms.clone());
         }
-        self.fix_user(key, terms);
+        self.fix_user(key, via.instance, terms);
         !self.is_other_principal(key, terms)
     }
 
@@ -223,7 +223,7 @@ impl Node {
         }
         self.drop_if_other_principal(app, &terms);
         let key = self.find_or_open_link(app);
-        key.map(|key| self.fix_user(key, &terms)).is_ok()
+        key.map(|key| self.fix_user(key, None, &terms)).is_ok()
     }
 
     /// Takes a link without a user offline, so that the policy is asked again, unless it has just refused the app.

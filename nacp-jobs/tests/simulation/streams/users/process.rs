@@ -65,7 +65,6 @@ fn endpoint(env: &mut Env, index: usize) -> Endpoint {
         Duration::from_millis(env.at),
     );
     if SERVERS.contains(&index) {
-        endpoint.isolate_users(false).unwrap();
         endpoint.add_handler(env.now(), HANDLER.into(), None);
     }
     endpoint
@@ -260,15 +259,14 @@ impl Process {
             Effect::Node(Event::Authorize(it)) => {
                 node.handle_admitted(now, it.id, Verdict::Admit, terms_of(scene, &it))
             }
-            Effect::Node(Event::Subscribed { app, pattern, .. }) => {
-                drop(node.user_of(&app).map(|user| start(&pattern, user)))
-            }
+            Effect::Node(Event::Subscribed { app, pattern, .. }) => drop(
+                node.user_of(&app)
+                    .map(|user| start(&pattern, &user.id().unwrap())),
+            ),
             Effect::Node(Event::Request(it)) => {
-                // It has none if its link was dropped by a later message of the same read.
-                if let Some(user) = node.requesting_user(&it.running) {
-                    let answer = start(&it.options.unwrap().headers[NUMBER], user);
-                    node.respond(now, &it.running, answer, None);
-                }
+                let user = node.requesting_user(&it.running).unwrap().id().unwrap();
+                let answer = start(&it.options.unwrap().headers[NUMBER], &user);
+                node.respond(now, &it.running, answer, None);
             }
             Effect::Start(it) => {
                 self.running.push_back((
