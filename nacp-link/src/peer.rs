@@ -39,6 +39,9 @@ const MAX_RELAYED_CONTROL: u64 = 1 << 20;
 /// Bytes kept beside a register that waits for its answer.
 const MAX_KEPT: u64 = 1 << 20;
 
+/// The sender notices that a connection remembers, so that a few apps' introductions need none after their first.
+const MAX_NOTICES: usize = 8;
+
 /// A connection that accepts no relayed message for this long counts as stalled when memory is short.
 const STALLED: Duration = Duration::from_secs(1);
 
@@ -149,8 +152,8 @@ pub(crate) struct Peer {
     is_local: bool,
     /// Whether a web page or an HTTP client has opened it.
     is_web: bool,
-    /// The last sender notice, which a gateway has sent on it (specification, 20.4.3).
-    notice: Option<Box<Notice>>,
+    /// The last sender notices that a gateway has sent on it, which both ends remember alike (specification, 20.4.3).
+    notices: VecDeque<Notice>,
     /// Whether it carries one HTTP request.
     is_visitor: bool,
     /// What it makes us keep.
@@ -194,7 +197,7 @@ impl Peer {
             is_dialled: false,
             is_local: !source.is_elsewhere(),
             is_web: false,
-            notice: None,
+            notices: VecDeque::new(),
             is_visitor: false,
             account,
             stage: Stage::New,
@@ -257,14 +260,17 @@ impl Peer {
         self.is_web = true;
     }
 
-    /// Returns the user in the last sender notice, if that was about this app.
+    /// Returns the user in the last sender notice about this app, if that is remembered.
     pub(crate) fn sender(&self, app: &AppId) -> Option<&User> {
-        let notice = self.notice.as_ref().filter(|it| it.app == *app)?;
+        let notice = self.notices.iter().rfind(|it| it.app == *app)?;
         Some(&notice.user)
     }
 
-    pub(crate) fn set_notice(&mut self, notice: Notice) {
-        self.notice = Some(Box::new(notice));
+    pub(crate) fn add_notice(&mut self, notice: Notice) {
+        if self.notices.len() == MAX_NOTICES {
+            self.notices.pop_front();
+        }
+        self.notices.push_back(notice);
     }
 
     pub(crate) const fn relay_window(&self) -> RelayWindow {

@@ -123,7 +123,7 @@ impl Node {
         };
         let is_taken = peer.relay(Lane::Bulk, encoded, share, &mut self.out);
         if is_taken {
-            peer.set_notice(notice);
+            peer.add_notice(notice);
         }
         is_taken
     }
@@ -139,7 +139,7 @@ impl Node {
         }
         let peer = self.links.own_peer(gateway);
         if let Some(peer) = peer.and_then(|peer| self.peers.get_mut(peer)) {
-            peer.set_notice(notice);
+            peer.add_notice(notice);
         }
     }
 
