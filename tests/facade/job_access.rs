@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp::auth::{Allowed, Grants, JobAccess, JobAction, Rights, Wish};
+use nacp::auth::{Allowed, Allowlist, Grants, JobAccess, JobAction, Rights, Wish};
 use nacp::connection::MemoryTransport;
 use nacp::jobs::Signal;
 use nacp::store::JobStore;
@@ -101,13 +101,12 @@ async fn a_confined_request_goes_only_to_its_name_prefix() -> Outcome {
 }
 
 #[tokio::test]
-async fn private_keys_separate_callers_across_a_restart() -> Outcome {
+async fn users_keep_their_own_keys_across_a_restart() -> Outcome {
     let path = std::env::temp_dir().join(format!("nacp-scopes-{}.redb", std::process::id()));
     let (net, store) = (network(), JobStore::open(&path)?);
     let start = || {
-        let grants = Grants::new(Allowed::default().run("export").private_keys());
         net.server("worker")
-            .rights(grants)
+            .policy(Allowlist::new([app("first"), app("second")]))
             .jobs(store.clone())
             .job("export", export)
             .start()

@@ -46,5 +46,11 @@ pub fn assert_logged(words: &[&str]) {
 }
 
 pub fn count_logged(text: &str) -> usize {
-    LINES.with_borrow(|lines| lines.iter().filter(|line| line.contains(text)).count())
+    logged(text).len()
+}
+
+/// Returns the lines that contain a text.
+pub fn logged(text: &str) -> Vec<String> {
+    let lines = LINES.with_borrow(Clone::clone);
+    lines.into_iter().filter(|it| it.contains(text)).collect()
 }

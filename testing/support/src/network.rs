@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use nacp_net::{Channel, Listener, Stages, Target, Transport, TransportError};
-use nacp_transport_tcp::Options;
 use tokio::sync::Notify;
 
 use crate::faults::{Faults, Flow};
@@ -23,6 +22,14 @@ pub struct Network {
 }
 
 impl Network {
+    /// Returns a network whose apps are on different machines. By default they are on one.
+    pub fn remote() -> Self {
+        Self {
+            wire: Wire::remote(),
+            ..Self::default()
+        }
+    }
+
     /// Closes an app's connections and prevents new ones.
     pub fn isolate(&self, app: &str) {
         self.isolated.lock().unwrap().insert(app.to_owned());
@@ -92,7 +99,7 @@ impl Network {
             .lock()
             .unwrap()
             .push((from.to_owned(), to.to_owned(), faults));
-        Some(Channel::from_io(stream, &Options::default()).private())
+        Some(self.wire.channel(stream).private())
     }
 }
 

@@ -23,6 +23,8 @@ struct Network {
     lines: HashMap<String, (String, Arc<Faults>)>,
     /// Others can read what goes over it.
     is_public: bool,
+    /// Its apps are on different machines.
+    is_remote: bool,
 }
 
 /// Where every dial waits without end.
@@ -35,6 +37,16 @@ impl Wire {
     pub fn public() -> Self {
         let network = Network {
             is_public: true,
+            is_remote: true,
+            ..Network::default()
+        };
+        Self(Arc::new(Mutex::new(network)))
+    }
+
+    /// A private network between machines.
+    pub fn remote() -> Self {
+        let network = Network {
+            is_remote: true,
             ..Network::default()
         };
         Self(Arc::new(Mutex::new(network)))
@@ -78,10 +90,14 @@ impl Wire {
         listeners.insert(address.to_owned(), sender);
         receiver
     }
-}
 
-fn channel(stream: DuplexStream) -> Channel {
-    Channel::from_io(stream, &Options::default())
+    pub(crate) fn channel(&self, stream: DuplexStream) -> Channel {
+        let channel = Channel::from_io(stream, &Options::default());
+        match self.0.lock().unwrap().is_remote {
+            true => channel,
+            false => channel.local(),
+        }
+    }
 }
 
 #[async_trait]
@@ -91,7 +107,7 @@ impl Transport for Wire {
         if address == VOID {
             std::future::pending().await
         }
-        let channel = channel(self.connect(address)?);
+        let channel = self.channel(self.connect(address)?);
         let is_public = self.0.lock().unwrap().is_public;
         Ok(if is_public {
             channel
@@ -102,6 +118,7 @@ impl Transport for Wire {
 
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
         Ok(Box::new(WireListener {
+            wire: self.clone(),
             address: address.to_owned(),
             accepted: self.accept_at(address),
         }))
@@ -110,6 +127,7 @@ impl Transport for Wire {
 
 #[derive(Debug)]
 struct WireListener {
+    wire: Wire,
     address: String,
     accepted: mpsc::UnboundedReceiver<DuplexStream>,
 }
@@ -117,7 +135,7 @@ struct WireListener {
 #[async_trait]
 impl Listener for WireListener {
     async fn accept(&mut self) -> Option<Channel> {
-        self.accepted.recv().await.map(channel)
+        Some(self.wire.channel(self.accepted.recv().await?))
     }
 
     fn local_address(&self) -> String {
