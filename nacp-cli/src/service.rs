@@ -35,7 +35,8 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use self::access::{Access, Rules};
+pub(crate) use self::access::Access;
+use self::access::Rules;
 pub(crate) use self::config::{Config, Role};
 use self::hub::JobRates;
 pub(crate) use self::hub::{HubSection, JobSection};
@@ -116,6 +117,7 @@ impl Service {
         let sockets = Sockets::default()
             .options(|it| if config.metered { it.metered() } else { it })
             .tls(config.tls())
+            .certified_as(config.name())
             .origins(&config.origins)
             .trusted_proxies(config.trusted_proxies.iter().copied())
             // A hub that authenticates no app must not be open to other users.
@@ -360,11 +362,6 @@ impl Service {
         }
         self.access.replace(rules);
         config.warn(notes);
-        for permission in config.apps.lifted_since(&self.config.apps) {
-            notes.warning(format_args!(
-                "every admitted app may now {permission} any job"
-            ));
-        }
         self.config = config;
         Ok(needs_restart)
     }

@@ -24,12 +24,14 @@ A minimal file:
   listen = ["tls://[::]:7420"]
   [tls]
   keys = "keys"   # created by `nacp-cli keys`; admits apps by certificate
+  [apps."worker/*"]
+  offer = ["*"]   # hubs and `run_any` may give these apps work
 
 All keys:
   top level     name listen metrics memory-max grace origins trusted-proxies
                 overflow metered compress heartbeat everybody
   [tls]         keys ca cert key
-  [apps.NAME]   secret-file user offer
+  [apps.NAME]   secret-file user offer watch shared-jobs
   [nats]        servers network user password-file token-file nkey-file
                 credentials-file ca cert key
 

@@ -23,7 +23,7 @@ const EXAMPLES: &str = r#"Examples:
   nacp-cli hub hub.toml                        run with a configuration file
   nacp-cli hub hub.toml --check                validate it and its store
 
-Beyond loopback, a file must say which apps may work on which jobs:
+Beyond loopback, a file admits apps and says which may work on which jobs:
   listen = ["tls://[::]:7420"]
   [tls]
   keys = "keys"

@@ -1,6 +1,6 @@
 //! The register policy and the permissions of a running service.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Once, PoisonError, RwLock};
 
 use async_trait::async_trait;
 use nacp::AppId;
@@ -9,18 +9,22 @@ use nacp::auth::{
     Secrets, Users, Wish,
 };
 
-use super::apps::Apps;
+use super::apps::{Apps, Entry};
 use super::config::Config;
 use crate::client::config::Secret;
 use crate::error::failure::Failure;
 
 /// The current [`Rules`]. Clones share them.
 #[derive(Debug, Clone)]
-pub(super) struct Access(Arc<RwLock<Arc<Rules>>>);
+pub(crate) struct Access(Arc<RwLock<Arc<Rules>>>);
 
 #[derive(Debug)]
 pub(super) struct Rules {
     everybody: bool,
+    /// Whether all callers are the local user.
+    is_local: bool,
+    /// A client that retries must not flood the log.
+    forwarded_warning: Once,
     secrets: Secrets,
     users: Users,
     apps: Apps,
@@ -39,16 +43,82 @@ impl Rules {
         }
         Ok(Self {
             everybody: config.everybody,
+            is_local: config.is_local(),
+            forwarded_warning: Once::new(),
             secrets: Secrets::new(secrets),
             users: Users::new(users),
             apps: config.apps.clone(),
         })
+    }
+
+    fn admit_local(&self, applicant: &Applicant) -> Admission {
+        if applicant.is_local {
+            return Admission::local();
+        }
+        self.forwarded_warning.call_once(|| {
+            tracing::warn!(
+                app = %applicant.app,
+                "refusing an app that a proxy has forwarded, since this service serves only its own machine: to admit such apps \
+                 as strangers, list the proxy, as in `trusted-proxies = [\"127.0.0.1\"]`"
+            );
+        });
+        Admission::logged_out()
+    }
+
+    /// Returns the id or the prefix whose credential an app has presented.
+    async fn authenticate(&self, applicant: &Applicant) -> Option<AppId> {
+        let admits = async |policy: &dyn RegisterPolicy| {
+            policy.decide(applicant).await.decision() == Decision::Admit
+        };
+        let app = &applicant.app;
+        // The transport reports a certificate only if the configured CA issued it.
+        if admits(&Certificates).await {
+            let names = &applicant.proof.certificate;
+            app.lookup(|name| names.contains(name).then(|| name.clone()))
+        } else if admits(&self.secrets).await {
+            self.apps.table(app, |entry| entry.secret_file.is_some())
+        } else if admits(&self.users).await {
+            self.apps.table(app, |entry| entry.user.is_some())
+        } else {
+            None
+        }
+    }
+
+    fn may_control(&self, app: &AppId, job: &str) -> bool {
+        let is_set = |key: fn(&Entry) -> &Option<_>| self.apps.setting(app, key).is_some();
+        // A local app that may run or watch only some jobs must not control all.
+        let is_operator = || self.is_local && !is_set(|it| &it.run) && !is_set(|it| &it.watch);
+        let listed = self.apps.lists(app, |entry| &entry.control, job);
+        listed.unwrap_or_else(is_operator)
+    }
+
+    fn may_watch(&self, app: &AppId, job: &str) -> bool {
+        self.may_control(app, job) || self.apps.lists(app, |entry| &entry.watch, job) == Some(true)
+    }
+
+    /// Returns whether a job was started by an unverified app of the same `shared-jobs` prefix. Verified apps have one owner instead.
+    fn is_shared(&self, app: &AppId, access: JobAccess<'_>) -> bool {
+        let starter = access.owner.filter(|owner| !owner.is_kind());
+        let prefix = starter.and_then(|starter| self.apps.co_owners(starter));
+        prefix.is_some() && prefix == self.apps.co_owners(app)
     }
 }
 
 impl Access {
     pub(super) fn new(rules: Rules) -> Self {
         Self(Arc::new(RwLock::new(Arc::new(rules))))
+    }
+
+    /// Returns the rules of a hub that has no file and only one worker. Its callers are local, or else have certificates.
+    pub(crate) fn with_only_worker(worker: AppId, is_local: bool) -> Self {
+        Self::new(Rules {
+            everybody: is_local,
+            is_local,
+            forwarded_warning: Once::new(),
+            secrets: Secrets::new::<&str>([]),
+            users: Users::default(),
+            apps: Apps::with_only_worker(worker),
+        })
     }
 
     pub(super) fn replace(&self, rules: Rules) {
@@ -64,50 +134,51 @@ impl Access {
 impl RegisterPolicy for Access {
     async fn decide(&self, applicant: &Applicant) -> Admission {
         let rules = self.rules();
-        if rules.everybody && !rules.apps.requires_credential(&applicant.app) {
-            return Admission::admit();
+        if rules.is_local {
+            return rules.admit_local(applicant);
         }
-        // The transport reports a certificate only if the configured CA issued it.
-        let policies: [&dyn RegisterPolicy; 3] = [&Certificates, &rules.secrets, &rules.users];
-        for policy in policies {
-            if policy.decide(applicant).await.decision() == Decision::Admit {
-                return Admission::admit();
+        let (app, apps) = (&applicant.app, &rules.apps);
+        let is_apart = apps.setting(app, |entry| &entry.shared_jobs) == Some(&false);
+        match rules.authenticate(applicant).await {
+            // Its holders can take each other's ids anyway.
+            Some(prefix) if prefix.is_kind() && !is_apart => Admission::admit().owner(prefix),
+            Some(_) => Admission::admit(),
+            None if rules.everybody && apps.table(app, Entry::has_credential).is_none() => {
+                Admission::stranger()
             }
+            None => Admission::refuse(),
         }
-        Admission::refuse()
     }
 }
 
 impl Rights for Access {
     fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool {
-        let apps = &self.rules().apps;
-        !apps.restricts_jobs
-            || match wish {
-                // A service has only the protocol's abilities, which check job permissions themselves.
-                Wish::Call(_) => true,
-                Wish::Run(job) => apps.grants(app, |entry| &entry.run, job),
-                Wish::Steer(job) => apps.grants(app, |entry| &entry.control, job),
-                // Its events can carry the progress of any job.
-                Wish::Hear(_) => {
-                    apps.grants(app, |entry| &entry.control, "*")
-                        || apps.grants(app, |entry| &entry.watch, "*")
-                }
-                Wish::BuiltIn(_) | _ => false,
-            }
+        let rules = self.rules();
+        match wish {
+            // A service has only the protocol's abilities, which check job permissions themselves.
+            Wish::Call(_) => true,
+            Wish::Run(job) => rules.apps.lists(app, |entry| &entry.run, job) != Some(false),
+            Wish::Steer(job) => rules.may_control(app, job),
+            // Both tell of every user.
+            Wish::Hear(_) | Wish::BuiltIn("NApp.links") => rules.may_watch(app, "*"),
+            Wish::BuiltIn(_) | _ => false,
+        }
     }
 
     fn allow_offer(&self, app: &AppId, name: &str) -> Option<bool> {
-        let apps = &self.rules().apps;
-        Some(!apps.restricts_offers || apps.grants(app, |entry| &entry.offer, name))
+        let rules = self.rules();
+        let listed = rules.apps.lists(app, |entry| &entry.offer, name);
+        Some(listed.unwrap_or(rules.is_local))
     }
 
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-        let apps = &self.rules().apps;
-        let controls = access.action != JobAction::Start
-            && apps.grants(app, |entry| &entry.control, access.name);
-        let watches = access.action == JobAction::Watch
-            && apps.grants(app, |entry| &entry.watch, access.name);
-        (controls || watches).then_some(true)
+        let rules = self.rules();
+        let is_granted = match access.action {
+            JobAction::Watch => rules.may_watch(app, access.name),
+            JobAction::Control => rules.may_control(app, access.name),
+            JobAction::Start | _ => return None,
+        };
+        (is_granted || rules.is_shared(app, access)).then_some(true)
     }
 
     fn max_priority(&self, app: &AppId, _: &str) -> Option<i32> {

@@ -22,7 +22,8 @@ pub(super) struct Entry {
     pub(super) watch: Option<Vec<String>>,
     #[serde(deserialize_with = "values::names")]
     pub(super) control: Option<Vec<String>>,
-    pub(super) private_keys: Option<bool>,
+    /// Read only to be refused with its remedy.
+    private_keys: Option<bool>,
     pub(super) shared_jobs: Option<bool>,
     pub(super) max_priority: Option<i32>,
 }
@@ -44,60 +45,51 @@ impl Entry {
 pub(super) struct Apps {
     pub(super) named: BTreeMap<AppId, Entry>,
     /// The entry `*`.
-    others: Entry,
-    /// Whether any entry sets `offer`.
-    pub(super) restricts_offers: bool,
-    /// Whether any entry sets `run`, `watch` or `control`.
-    pub(super) restricts_jobs: bool,
-    /// Whether any entry sets `private-keys`.
-    pub(super) scopes_keys: bool,
-    /// Whether any entry sets `shared-jobs`.
-    pub(super) shares_jobs: bool,
-    /// Whether any entry sets `max-priority`.
-    pub(super) caps_priority: bool,
+    pub(super) others: Entry,
 }
 
 impl Apps {
+    pub(super) fn with_only_worker(worker: AppId) -> Self {
+        let offering = |names| Entry {
+            offer: Some(names),
+            ..Entry::default()
+        };
+        Self {
+            named: [(worker, offering(vec!["*".to_owned()]))].into(),
+            others: offering(Vec::new()),
+        }
+    }
+
     /// Returns a setting from the most specific entry that has it: the app's name, its prefix, or `*`.
     pub(super) fn setting<T>(&self, app: &AppId, key: fn(&Entry) -> &Option<T>) -> Option<&T> {
         app.lookup(|app| key(self.named.get(app)?).as_ref())
             .or_else(|| key(&self.others).as_ref())
     }
 
-    pub(super) fn grants(
+    /// Returns whether an app's permission has a name; `None` if no table of the app sets it.
+    pub(super) fn lists(
         &self,
         app: &AppId,
         key: fn(&Entry) -> &Option<Vec<String>>,
         name: &str,
-    ) -> bool {
-        let mut names = self.setting(app, key).into_iter().flatten();
-        names.any(|granted| granted == "*" || granted == name)
+    ) -> Option<bool> {
+        let names = self.setting(app, key)?;
+        Some(names.iter().any(|listed| listed == "*" || listed == name))
     }
 
-    /// Returns the prefix whose apps own this app's jobs together.
+    /// Returns the prefix with which `shared-jobs` lets this app own its jobs.
     pub(super) fn co_owners(&self, app: &AppId) -> Option<AppId> {
-        let shares = self.shares_jobs && self.setting(app, |it| &it.shared_jobs) == Some(&true);
+        let shares = self.setting(app, |it| &it.shared_jobs) == Some(&true);
         shares.then(|| app.kind())?
     }
 
-    pub(super) fn requires_credential(&self, app: &AppId) -> bool {
-        app.lookup(|app| self.named.get(app).filter(|entry| entry.has_credential()))
-            .is_some()
+    /// Returns the name of an app's most specific table that passes a test, other than `*`.
+    pub(super) fn table(&self, app: &AppId, test: fn(&Entry) -> bool) -> Option<AppId> {
+        app.lookup(|name| test(self.named.get(name)?).then(|| name.clone()))
     }
 
-    /// Returns whether the entry is a prefix of callers that do not share their keys.
-    pub(super) fn splits_keys(&self, app: &AppId, entry: &Entry) -> bool {
-        app.is_kind()
-            && entry.shared_jobs != Some(true)
-            && (entry.private_keys.is_some() || entry.run.is_some())
-            && self.setting(app, |entry| &entry.private_keys) == Some(&true)
-    }
-
-    /// Returns the actions that needed a permission in `before` and no longer do.
-    pub(super) fn lifted_since(&self, before: &Self) -> impl Iterator<Item = &'static str> {
-        let offers = (before.restricts_offers && !self.restricts_offers).then_some("offer");
-        let jobs = (before.restricts_jobs && !self.restricts_jobs).then_some("run and control");
-        offers.into_iter().chain(jobs)
+    pub(super) fn any(&self, test: fn(&Entry) -> bool) -> bool {
+        self.named.values().chain([&self.others]).any(test)
     }
 }
 
@@ -107,12 +99,12 @@ impl TryFrom<BTreeMap<String, Entry>> for Apps {
     fn try_from(entries: BTreeMap<String, Entry>) -> Result<Self, String> {
         let mut apps = Self::default();
         for (name, entry) in entries {
-            apps.restricts_offers |= entry.offer.is_some();
-            apps.restricts_jobs |=
-                entry.run.is_some() || entry.watch.is_some() || entry.control.is_some();
-            apps.scopes_keys |= entry.private_keys == Some(true);
-            apps.caps_priority |= entry.max_priority.is_some();
-            apps.shares_jobs |= entry.shared_jobs == Some(true);
+            if entry.private_keys.is_some() {
+                return Err(format!(
+                    "remove `private-keys` from `{name}`: each credential has its own keys, and the apps without one share theirs. \
+                     To keep the apps of one prefix's credential apart, set `shared-jobs = false`"
+                ));
+            }
             if entry.shared_jobs == Some(true) && !name.ends_with("/*") {
                 return Err(format!(
                     "`shared-jobs` needs a prefix such as `backend/*`, and `{name}` is not one"

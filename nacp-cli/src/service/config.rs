@@ -155,7 +155,7 @@ impl Config {
             .iter()
             .any(|place| matches!(place, Place::Web(_)));
         let is_gateway = self.role == Role::Gateway;
-        let is_public = self.serves_sites() || !self.listen.iter().all(is_local);
+        let apps = &self.apps;
         let rules = [
             (
                 is_gateway && self.hub != HubSection::default(),
@@ -164,10 +164,6 @@ impl Config {
             (
                 !is_gateway && self.nats.is_some(),
                 "[nats] belongs to a gateway; hubs fail over through PostgreSQL",
-            ),
-            (
-                !is_gateway && is_public && !self.apps.restricts_offers,
-                "a hub that is reachable beyond loopback must say which apps may work on which jobs: set `offer` under [apps.NAME] in its configuration file",
             ),
             (
                 self.listen.is_empty(),
@@ -198,25 +194,45 @@ impl Config {
                 "no app could authenticate: set `keys` or `ca` under [tls], list [apps], or set `everybody = true`",
             ),
             (
-                is_gateway && (self.apps.restricts_jobs || self.apps.scopes_keys),
-                "a gateway cannot enforce `run`, `watch`, `control` or `private-keys`: set them at the hub or worker that owns the jobs",
+                is_gateway && apps.any(|it| it.run.is_some() || it.control.is_some()),
+                "a gateway cannot enforce `run` or `control`: set them at the hub or worker that owns the jobs",
             ),
             (
-                is_gateway && self.apps.caps_priority,
+                is_gateway && apps.any(|it| it.watch.iter().flatten().any(|name| name != "*")),
+                "a gateway has no jobs to watch: set `watch` at the hub, or `watch = [\"*\"]` for the gateway's own links and events",
+            ),
+            (
+                is_gateway && apps.any(|it| it.max_priority.is_some()),
                 "a gateway cannot enforce `max-priority`: set it at the hub",
             ),
+            // The next two would read as if they restricted the apps that they do not name.
             (
-                is_gateway && self.apps.shares_jobs,
-                "a gateway owns no jobs: set `shared-jobs` at the hub",
+                !is_gateway
+                    && apps.others.run.is_none()
+                    && apps
+                        .any(|it| it.run.is_some() || it.watch.is_some() || it.control.is_some()),
+                "`run`, `watch` or `control` is set, but not what other apps may run: under [apps.\"*\"], add `run = []` for no job, or `run = [\"*\"]` for all",
             ),
             (
-                self.apps.scopes_keys && !self.apps.restricts_jobs,
-                "`private-keys` needs `run`: without job permissions, every app may list and control all jobs",
+                self.is_local() && apps.others.offer.is_none() && apps.any(|it| it.offer.is_some()),
+                "`offer` is set, but not what other local apps may offer: under [apps.\"*\"], add `offer = []` for no name, or `offer = [\"*\"]` for all",
             ),
         ];
         rules
             .into_iter()
             .find_map(|(is_broken, message)| is_broken.then_some(message))
+    }
+
+    /// Returns whether the service serves only this machine and authenticates nobody, so that all callers are the local user.
+    pub(super) fn is_local(&self) -> bool {
+        self.everybody
+            && !self.has_credentials()
+            && !self.serves_sites()
+            && self.listen.iter().all(is_local)
+    }
+
+    fn has_credentials(&self) -> bool {
+        self.tls.knows_apps() || self.apps.any(Entry::has_credential)
     }
 
     const fn serves_sites(&self) -> bool {
@@ -234,14 +250,7 @@ impl Config {
         for (id, schedule) in &self.hub.schedules {
             schedule.warn(id, notes);
         }
-        if apps.restricts_jobs && !apps.restricts_offers {
-            notes
-                .warning("any admitted app can act as a worker and receive arguments: set `offer`");
-        }
-        if !self.everybody
-            && !self.tls.knows_apps()
-            && !apps.named.values().any(Entry::has_credential)
-        {
+        if !self.everybody && !self.has_credentials() {
             notes.warning("no app can authenticate: set `secret-file` or `user` under [apps]");
         }
         for (app, entry) in &apps.named {
@@ -253,16 +262,8 @@ impl Config {
                      keep it only while stored jobs have that name"
                 ));
             }
-            if apps.splits_keys(app, entry) {
-                let example = app.as_str().replace("/*", "/ci");
-                notes.warning(format_args!(
-                    "with `private-keys`, every id that `{app}` generates has its own keys, so a repeated submission \
-                     can run twice: set `shared-jobs = true`, give each caller a fixed id such as `{example}`, or set `private-keys = false` \
-                     for `{app}`"
-                ));
-            }
-            if self.everybody && entry.granted().next().is_some() && !apps.requires_credential(app)
-            {
+            let is_unclaimed = apps.table(app, Entry::has_credential).is_none();
+            if self.everybody && is_unclaimed && entry.granted().next().is_some() {
                 notes.warning(format_args!("with `everybody = true`, any client can claim the name `{app}` and its permissions"));
             }
         }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use async_trait::async_trait;
-use nacp::auth::{Certificates, Proof, Rights, Wish};
+use nacp::auth::Proof;
 use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
 use nacp::hub::HubConfig;
 use nacp::transport::Options;
@@ -13,6 +13,7 @@ use nacp::{AppId, Builder, NApp, StartError};
 use crate::client::dial::Plan;
 use crate::client::target::Place;
 use crate::error::failure::Failure;
+use crate::service::Access;
 use crate::service::store_file::open_store_file;
 
 /// The id is fixed, so that a restarted hub resumes its jobs without waiting for a lease to expire.
@@ -29,14 +30,18 @@ pub(super) async fn start_hub(
         .tls
         .check_to_listen(&plan.own, std::slice::from_ref(place))?;
     let store = open_store_file(store)?;
+    let has_certificates = options.dial.tls.knows_apps();
+    let worker = AppId::new(WORKER).expect("the id is short and not empty");
+    // A caller that could take jobs would receive other callers' arguments.
+    let access = Access::with_only_worker(worker, !has_certificates);
     let mut builder = plan
         .builder()
         .listen(place)
         .tls(plan.tls.clone())
         .hub(store, HubConfig::new([&options.name]))
-        .rights(OwnWorkerOnly);
-    if options.dial.tls.knows_apps() {
-        builder = builder.policy(Certificates);
+        .rights(access.clone());
+    if has_certificates {
+        builder = builder.policy(access);
     }
     match builder.start().await {
         Err(StartError::Open { .. }) => Err(Failure::usage(format!(
@@ -62,19 +67,6 @@ pub(super) async fn start_worker(
     Ok(worker)
 }
 
-/// Keeps callers from taking jobs, and with them other callers' arguments.
-struct OwnWorkerOnly;
-
-impl Rights for OwnWorkerOnly {
-    fn allow(&self, _: &AppId, _: Wish<'_>) -> bool {
-        true
-    }
-
-    fn allow_offer(&self, app: &AppId, _: &str) -> Option<bool> {
-        Some(app.as_str() == WORKER)
-    }
-}
-
 /// Connects to the hub through memory, already authenticated as the worker.
 #[derive(Debug)]
 struct InProcess(NApp);
@@ -89,10 +81,10 @@ impl Transport for InProcess {
         };
         self.0.accept(
             Channel::from_io(theirs, &Options::default())
-                .private()
+                .local()
                 .proof(proof),
         );
-        Ok(Channel::from_io(ours, &Options::default()).private())
+        Ok(Channel::from_io(ours, &Options::default()).local())
     }
 
     async fn listen(&self, _: &str) -> Result<Box<dyn Listener>, TransportError> {
