@@ -58,7 +58,7 @@ export interface Connection extends Caller, Pick<Link, "subscribe" | "join"> {
   readonly state: ConnectionState;
   /**
    * Opaque text that stands for the user as whom the server has last admitted this page. It is `undefined` before that, while the state is
-   * `unauthorized`, and at a server without `isolate_users`. A login in another tab can change it. Listeners of the state see the new value.
+   * `unauthorized`, and at a server that names no user, such as NASDK's. A login in another tab can change it. Listeners of the state see the new value.
    */
   readonly user?: string;
   /** Why the latest dial failed. It is `undefined` while the connection is online. */

@@ -2,7 +2,7 @@
 
 import type { Throttle } from "./src/transport/admission.js";
 import type { Limits } from "./src/base/limits.js";
-import type { Link } from "./src/link/link.js";
+import type { UserLink as Link } from "./src/link/userlink.js";
 import type { Logins } from "./src/link/logins.js";
 import type { Memory } from "./src/base/memory.js";
 import type { Decl, Options, Warning } from "./nacp.js";
@@ -10,6 +10,7 @@ import type { Decl, Options, Warning } from "./nacp.js";
 export interface App extends Pick<Options, "admit"> {
   app: string;
   decl: Decl;
+  hasPolicy: boolean;
   isClosed: boolean;
   limits: Limits;
   links: Map<string, Link>;
@@ -19,6 +20,7 @@ export interface App extends Pick<Options, "admit"> {
   relayedThrottle: Throttle;
   throttle: Throttle;
   cancelAttempts(link: Link, reason: string): void;
+  isReserved(app: string): boolean;
   keeps(link: Link): boolean;
   redials(link: Link): boolean;
   encode(message: object): Uint8Array;

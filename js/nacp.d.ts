@@ -24,6 +24,11 @@ export interface Context<P = unknown, C = any> {
   /** The id of the calling app, and the link to it. Under a hub, that is the hub. */
   readonly caller: string;
   readonly link: Link;
+  /**
+   * The verified user who has started the request: `user:ann` for the principal `ann`, or else the app id. Absent for the local user and
+   * for a stranger. Under a hub, it is the hub's user.
+   */
+  readonly user?: string;
   /** The job's idempotency key. */
   readonly key?: string;
   /** Metadata from the caller, such as `traceparent`. */
@@ -254,7 +259,7 @@ export interface Warning {
   /**
    * For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`.
    * `result-discarded` means that this worker has closed or lost its hub before that received an outcome. Without `onwarning`, that,
-   * `not-accepted` and `watch-failed` (under `keepTrying`) are written to the console.
+   * `not-accepted`, `watch-failed` (under `keepTrying`) and a `failed` with an `errorId` are written to the console.
    */
   reason: string;
   /** The peer concerned. */
@@ -264,6 +269,8 @@ export interface Warning {
   /** The key of the job concerned, and its error. */
   key?: string;
   error?: unknown;
+  /** Set if a handler has thrown an internal error. Its caller may have received only this id. */
+  errorId?: string;
 }
 
 export interface ConnectOptions {
@@ -419,6 +426,22 @@ export interface SelectCounts extends FilterNotes {
   denied: number;
 }
 
+/** What `admit` returns. `false` refuses the app, and so does a `principal` that is missing or empty. */
+export type Admission =
+  | boolean
+  | null
+  | undefined
+  | {
+    /** The user, of at most 250 bytes. All its apps share their jobs, keys and limits. */
+    principal: string | null | undefined;
+    /**
+     * Whether `admit` has checked that the app id belongs to this user. Otherwise, requests to the app fail with `unverified-id`, unless
+     * its id is the principal, begins with the principal and `/`, or ends in 12 hex digits, as a generated one does.
+     */
+    isIdVerified?: boolean;
+  }
+  | { isStranger: true };
+
 /** The contents of PEM files, such as those from `nacp-cli keys`. */
 export interface Tls {
   /**
@@ -449,18 +472,29 @@ export interface Options<Api = unknown> {
    */
   proxy?: string;
   /**
-   * Authenticates a peer; by default all are admitted. An app behind a gateway presents no credential, and `source.gateway` names the
-   * gateway that vouches for it.
+   * Authenticates a peer and names its user, which owns its jobs and keys. `true` vouches for the app id, which is then the user. An app
+   * behind a gateway presents no credential, and `source.gateway` names the gateway that vouches for it.
+   *
+   * `"everybody"` admits every connection as a stranger. Without this option, the apps on this machine are the one local user, and a
+   * listener serves nobody else, unless it requires certificates.
    */
-  admit?: (app: string, auth: unknown, source: { gateway?: string }) => boolean | Promise<boolean>;
+  admit?: "everybody" | ((app: string, auth: unknown, source: { gateway?: string }) => Admission | Promise<Admission>);
   /**
-   * The apps that may act as a hub, and so supply checkpoints: ids, prefixes such as `hub/*`, or `*`. By default, the apps that this one
-   * connects to and those behind its gateways.
+   * The users that may act as a hub, and so supply checkpoints: app ids, prefixes such as `hub/*`, principals such as `user:ann`, or `*`.
+   * It replaces the default, which is the local user and the apps that this one dials.
    */
   hubs?: string[];
-  /** The apps that may list and control other callers' jobs here, in the same form. None by default. */
+  /** The users that may list and control every job here and read internal errors, in the same form. By default, the local user. */
   operators?: string[];
-  /** Origins whose pages may connect to a `ws://` listener, such as `https://example.org` or `*`. Pages from loopback always may. */
+  /**
+   * The users that may subscribe to this app's events, in the same form. By default, the apps that this one dials, and every user unless
+   * an `admit` function or a certificate decides about it.
+   */
+  subscribers?: string[];
+  /**
+   * Origins whose pages may connect to a `ws://` listener, such as `https://example.org` or `*`. Without `admit`, they are strangers. Pages
+   * from loopback always may connect.
+   */
   origins?: string[];
   /** How long an offline link is kept; 120 000 by default. */
   grace?: number;
@@ -514,7 +548,7 @@ export interface Options<Api = unknown> {
 
 /** An app, which can both send and serve requests. `Api` optionally describes its own handlers, as for `TypedLink`. */
 export class NApp<Api = unknown> {
-  /** Generates a random id if `app` is omitted. */
+  /** Generates a random id if `app` is omitted. A server that knows the app by nothing but that id refuses its keyed jobs. */
   constructor(app?: string, options?: Options<Api>);
   readonly app: string;
   /** Called whenever the state of any link changes. */
@@ -551,11 +585,14 @@ export class NApp<Api = unknown> {
    * Call this after a login or a logout. It closes the connections that this app has dialled, and dials at once with the current cookies
    * and the results of the `auth` and `httpHeaders` functions, also after a refusal. Each `Link` stays usable.
    *
-   * If a server isolates its users and names another one, earlier requests, watches and subscriptions fail with `user-changed`. Otherwise
-   * they resume. Later ones wait for the new connection, and fail with `user-changed` at such a server if this is called again first.
+   * If a server names another user, earlier requests, watches and subscriptions fail with `user-changed`. Otherwise they resume. Later
+   * ones wait for the new connection, and fail with `user-changed` if this is called again first.
    */
   reauthenticate(): void;
-  /** Node only. Listens on `HOST:PORT`, `tls://HOST:PORT` or `ws://HOST:PORT`, and resolves with the address. Port 0 picks a free port. */
+  /**
+   * Node only. Listens on `HOST:PORT`, `tls://HOST:PORT` or `ws://HOST:PORT`, and resolves with the address. Port 0 picks a free port.
+   * Beyond loopback it rejects, unless `admit` is set or `tls.ca` requires certificates.
+   */
   listen(address: string): Promise<string>;
   /** Sends an event to the apps that have subscribed to its name. It confirms nothing: a full queue drops it, with the warning `notify-dropped`. */
   emit(name: string, payload?: unknown): void;
@@ -693,9 +730,9 @@ export interface JobInfo {
   key?: string;
   /** The app that started it. */
   from: string;
-  /** Whom it belongs to, if the worker isolates its users. */
+  /** The verified user who has started it. */
   user?: string;
-  /** Set there for the jobs of other users, which an operator sees. `status` and `join` take a key to mean this user's own job. */
+  /** Set for the keyed jobs of other users, which an operator sees. `status` and `join` take a key to mean this user's own job. */
   isOfAnotherUser?: boolean;
   ageMs: number;
   state: "runs" | "paused" | "waits";
@@ -759,6 +796,8 @@ export interface AttemptInfo {
   endedAt?: number;
   end?: "succeeded" | "failed" | "aborted" | "timed-out" | "lost" | "handed-over";
   error?: string;
+  /** Set for an internal error, which the worker has logged under this id. */
+  errorId?: string;
 }
 
 /** A job must match every field that is set. */
@@ -1006,6 +1045,8 @@ export class RequestError extends Error {
    * `unsupported`, `worker-lost`, …
    */
   readonly kind?: string;
+  /** The id under which the peer has logged an internal error. The message may then have only this id. */
+  readonly errorId?: string;
   /** The payload of the peer's response. */
   readonly payload?: any;
   /** The error that a Rust handler has returned, if it has an error type of its own. The same as `payload.value`. */

@@ -2,7 +2,7 @@
 // The protocol: docs/protocol.md in the repository.
 
 import { accept } from "./src/routing/accepting.js";
-import { normalizeAddress } from "./src/transport/address.js";
+import { isLocal, normalizeAddress } from "./src/transport/address.js";
 import { Throttle, Unregistered } from "./src/transport/admission.js";
 import { CORE_OPTIONS, Core } from "./src/app/core.js";
 import { digest } from "./src/worker/digest.js";
@@ -10,12 +10,13 @@ import { RequestError } from "./src/base/error.js";
 import { checkFields } from "./src/base/fields.js";
 import { Handlers } from "./src/worker/handlers.js";
 import { PROTOCOL } from "./src/base/limits.js";
-import { QueryLink } from "./src/link/queries.js";
 import { Router } from "./src/routing/router.js";
 import { listen } from "./src/transport/sockets.js";
 import { Deadline, MAX_TIMER } from "./src/base/timer.js";
 import { rejectCooperatively } from "./src/base/turn.js";
 import { keepUnproxied } from "./src/base/unproxied.js";
+import { principalOf, userOfApp } from "./src/link/user.js";
+import { UserLink } from "./src/link/userlink.js";
 import { fits } from "./src/wire/validation.js";
 
 export { resume } from "./src/jobs/resume.js";
@@ -44,12 +45,17 @@ export class NApp extends Core {
 
   /** `abilities` and `jobs` are functions by name. */
   constructor(app, options = {}) {
-    checkFields("option", options, ["abilities", "jobs", "admit", "hubs", "operators", "origins", ...CORE_OPTIONS]);
-    const { abilities = {}, jobs = {}, admit, hubs, operators, origins = [], ...coreOptions } = options;
-    const createParts = (core) => ({ handlers: new Handlers(core, { hubs, operators }), router: new Router(core), Link: QueryLink });
+    checkFields("option", options, ["abilities", "jobs", "admit", "hubs", "operators", "subscribers", "origins", ...CORE_OPTIONS]);
+    const { abilities = {}, jobs = {}, admit, hubs, operators, subscribers, origins = [], ...coreOptions } = options;
+    if (![hubs, operators, subscribers].every((names) => Array.isArray(names ?? []))) {
+      throw new TypeError("`hubs`, `operators` and `subscribers` must be arrays of names");
+    }
+    if (admit && admit !== "everybody" && typeof admit !== "function") throw new TypeError('`admit` must be a function or "everybody"');
+    const createParts = (core) => ({ handlers: new Handlers(core), router: new Router(core), Link: UserLink });
     super(app, coreOptions, createParts);
     this.unregistered = new Unregistered(this.limits.maxUnregisteredPeers);
     this.admit = admit;
+    this.grants = { hubs, operators, subscribers };
     this.origins = origins;
     for (const [name, handler] of Object.entries(abilities)) this.ability(name, handler);
     for (const [name, handler] of Object.entries(jobs)) this.job(name, handler);
@@ -113,9 +119,6 @@ export class NApp extends Core {
       server.close();
       return rejectCooperatively(new RequestError("terminated"));
     }
-    if (!server.isLoopback && !server.requiresCertificate && !this.admit) {
-      console.warn(`nacp: listening on ${server.address} without authentication: set \`admit\`, or bind to loopback`);
-    }
     this.#servers.push(server);
     return server.address;
   }
@@ -142,6 +145,35 @@ export class NApp extends Core {
   }
 
   // The other modules of this package use the following members.
+
+  get hasPolicy() {
+    return typeof this.admit === "function";
+  }
+
+  /** Asks a gateway for sender notices. */
+  describe(link) {
+    return { ...super.describe(link), senders: true };
+  }
+
+  /** Returns whether this app dials an app id, which is then reserved (specification, rule 20.1.3). */
+  isReserved(app) {
+    return this.links.has(app) && this.redials(this.links.get(app));
+  }
+
+  /** Takes an id that is dialled from any user who would receive the requests for that app. */
+  handleDial(link) {
+    if (principalOf(link.user) !== undefined || (link.user?.role === "stranger" && link.isDirect && link.isAccepted)) link.expel();
+  }
+
+  /** Gives a link the user of a dialled app. Returns whether it had another, and was dropped. */
+  identifyDialled(link, addresses) {
+    // One user for all addresses, so that a failover keeps the link.
+    const isNear = !this.hasPolicy && typeof this.httpProxy !== "object" && addresses.every(isLocal);
+    const user = userOfApp(isNear ? "local" : "verified", link.app);
+    if (link.dropUnlessOf(user)) return true;
+    link.user = user;
+    return false;
+  }
 
   stopAccepting() {
     for (const server of this.#servers) server.close();

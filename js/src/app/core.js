@@ -19,7 +19,7 @@ import { rejectCooperatively } from "../base/turn.js";
 import { tagOf } from "../wire/ids.js";
 import { NATIVE_WIRE, fits } from "../wire/validation.js";
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink} Link */
 /** @typedef {import("../../nacp.js").Warning} Warning */
 
 /**
@@ -86,7 +86,10 @@ export class Core {
    * @param {(core: Core) => { handlers: Handlers, router: Router, Link: new (core: Core, app: string) => Link }} createParts
    */
   constructor(app, { auth, tls, proxy, limits, ...times }, createParts) {
-    this.app = app ?? `js-${this.random(4)}`;
+    // It is long, since whoever guesses the id of an offline app can end its link, or receive its requests.
+    this.app = app ?? `js-${this.random(12)}`;
+    /** Whether no later process will have this id (specification, rule 20.2.5). */
+    this.isIdGenerated = this.app !== app;
     if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
     this.limits = resolveLimits(limits);
     this.logins = new Logins(2 * this.limits.maxLinks, (peer) => this.#links.has(peer));
@@ -150,7 +153,7 @@ export class Core {
     this.stopAccepting();
     this.dialler.close();
     const links = [...this.#links.values()];
-    const leave = (/** @type {Link} */ link) => link.disconnect("terminated");
+    const leave = (/** @type {Pick<Link, "disconnect">} */ link) => link.disconnect("terminated");
     // A gateway must first carry the last messages to the apps behind it.
     const inUse = new Set(links.map((link) => (link.channel ?? this.router.halfOpenBy(link))?.gateway).filter((each) => each !== undefined));
     await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
@@ -197,7 +200,7 @@ export class Core {
 
   /** @param {number} bytes */
   random(bytes) {
-    return randomHex(bytes);
+    return Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) => byte.toString(16).padStart(2, "0")).join("");
   }
 
   /**
@@ -231,7 +234,8 @@ export class Core {
    * @param {Link} link
    */
   session(link) {
-    return { instance: this.#instance, link: link.id, wire: NATIVE_WIRE, maxMessageBytes: this.limits.maxMessageBytes };
+    const generated = this.isIdGenerated && { generated: true };
+    return { instance: this.#instance, link: link.id, wire: NATIVE_WIRE, maxMessageBytes: this.limits.maxMessageBytes, ...generated };
   }
 
   /** Returns the name of an event that nobody emits. */
@@ -354,10 +358,4 @@ export class Core {
   open(address, signal, security) {
     return dial(address, signal, security);
   }
-}
-
-/** @param {number} bytes */
-export function randomHex(bytes) {
-  const random = crypto.getRandomValues(new Uint8Array(bytes));
-  return Array.from(random, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -130,6 +130,11 @@ export class RequestError extends Error {
   get kind() {
     return this.payload?.kind;
   }
+
+  /** The id under which the peer has logged an internal error. */
+  get errorId() {
+    return this.payload?.errorId;
+  }
 }
 
 /**

@@ -3,7 +3,7 @@
 
 import { NO_HANDLERS, NO_ROUTER } from "./absent.js";
 import { parseTarget } from "../transport/address.js";
-import { Core, randomHex } from "../app/core.js";
+import { Core } from "../app/core.js";
 import { OtherApp } from "../routing/dialler.js";
 import { RequestError } from "../base/error.js";
 import { Link } from "../link/link.js";
@@ -24,6 +24,7 @@ export class ClientApp extends Core {
   /** @type {(() => void) | undefined} */
   #unwatchPageEnd;
 
+  isIdGenerated = true;
   isAtMostOnce = true;
   leavesDraining = true;
   server = super.link(UNNAMED);
@@ -36,10 +37,10 @@ export class ClientApp extends Core {
 
   /**
    * @param {import("../../nacp.js").Options} options
-   * @param {string} [app] The default is long, since whoever guesses the id of an offline page can end its link.
+   * @param {string} [app] The id that was generated for the tab's previous page.
    */
-  constructor(options, app = `js-${randomHex(12)}`) {
-    super(app, options, () => ({ handlers: NO_HANDLERS, router: NO_ROUTER, Link }));
+  constructor(options, app) {
+    super(app, options, () => ({ handlers: NO_HANDLERS, router: NO_ROUTER, Link: /** @type {any} */ (Link) }));
   }
 
   /** @returns {ConnectionState} */
@@ -114,7 +115,7 @@ export class ClientApp extends Core {
     return this.error;
   }
 
-  /** @param {Link} link */
+  /** @param {import("../app/core.js").Link} link */
   changed(link) {
     if (link.state === "online") {
       this.user = this.logins.knownAs(link.app)?.knownAs;

@@ -20,6 +20,11 @@ export function seal(outcome) {
   return { ...outcome, payload: new Encoded(outcome.payload) };
 }
 
+/** Returns an outcome as a link's user may see it (specification, rule 20.5.2). */
+export function shownTo(link, outcome) {
+  return outcome.withheld && link.isOutsider ? { ...outcome, payload: outcome.withheld } : outcome;
+}
+
 /** What a handler knows beside its argument. */
 export class Run {
   #callers = new Set();
@@ -62,6 +67,9 @@ export class Run {
     /** The link to the app that asked first, and its name. */
     this.link = link;
     this.caller = link.app;
+    /** The user who asked first. The link may pass to another. */
+    this.submitter = link.user;
+    this.user = link.user.role === "verified" ? link.user.name : undefined;
     this.key = key;
     // One without a key ends with its caller, who is not to rely on it.
     this.#state = { isAccepted: key !== undefined };
@@ -220,7 +228,7 @@ export class Run {
       if (caller.heldBy) this.#send(caller);
       caller.cancelStatus?.();
       const told = this.kind === "event" && { seq: items, isJoined: this.key && isJoined };
-      link.respond(id, { ...outcome, ...told, kind: this.kind, report: caller.report });
+      link.respond(id, { ...shownTo(link, outcome), ...told, kind: this.kind, report: caller.report });
     }
     this.#callers.clear();
     for (const notify of this.onhalt) notify();

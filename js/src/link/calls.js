@@ -64,7 +64,7 @@ export class Calls {
   #sender;
 
   /**
-   * @param {import("../delivery/sender.js").LinkState & { probe(): void, checkLogin(login: number): string | undefined }} link
+   * @param {import("../delivery/sender.js").LinkState & { probe(): void, checkLogin(login: number, meta: object): string | undefined }} link
    * @param {import("../delivery/sender.js").Sender} sender
    */
   constructor(link, sender) {
@@ -145,7 +145,7 @@ export class Calls {
         if (reason) call.lose(reason, !sentTo && UNLINKED.has(reason));
         else if (!meta.key) job?.stands(/** @type {any} */ ({}));
       };
-      const refusal = login === undefined ? undefined : this.#link.checkLogin(login);
+      const refusal = login === undefined ? undefined : this.#link.checkLogin(login, meta);
       if (refusal) settle(refusal);
       else this.#sender.send(message, { settle, isLast: type === "unregister" });
     });

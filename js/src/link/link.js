@@ -339,6 +339,13 @@ export class Link {
     return isReplaced;
   }
 
+  /** Drops the link, and gives it another id even if it has no session. */
+  reset() {
+    if (this.state === "dropped") this.#forget();
+    this.drop("peer-gone");
+    this.#failOtherUsers();
+  }
+
   /** Closes the link's own connection, and tells the app that no message has caused that (specification, rule 10.1.6). */
   hangUp(reason) {
     if (this.isNative) this.control("ack", { parentId: CLOSING });
@@ -441,7 +448,7 @@ export class Link {
     return this.state === "online" && this.#refusal !== undefined;
   }
 
-  /** Whether the peer dialled this app, and passed `admit` or presented a certificate. */
+  /** Whether the peer dialled this app, and `admit` or a certificate has verified it. */
   get isAuthenticated() {
     return this.#theirs.isAuthenticated === true;
   }
@@ -551,6 +558,10 @@ export class Link {
     return { isNative: this.isNative, instance, link };
   }
 
+  get hasGeneratedId() {
+    return this.#theirs.generated === true;
+  }
+
   /** The app is not dialled any more, for this reason. */
   giveUp(reason) {
     this.#refusal = reason;
@@ -582,6 +593,11 @@ export class Link {
   /** Like `request`, for one that has no meaning beyond the current session, and is therefore never held. */
   requestOnce(name, argument) {
     return this.ask("ability", name, argument).then(({ payload }) => payload, rejectCooperatively);
+  }
+
+  /** The name under which the link's memory is charged, unless its address is. */
+  get consumer() {
+    return `app ${this.app}`;
   }
 
   get source() {

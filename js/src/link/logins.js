@@ -41,6 +41,11 @@ export class Logins {
     return this.#reauthenticated;
   }
 
+  /** Begins a login for which every app keeps its user, and returns it. */
+  advance() {
+    return ++this.#current;
+  }
+
   /** @param {(app: string) => boolean} staysOnline Such an app keeps its user. */
   reauthenticate(staysOnline) {
     this.#reauthenticated = ++this.#current;

@@ -10,7 +10,9 @@ import { parsePayload, parsePeer } from "../wire/validation.js";
 
 /** @typedef {import("../jobs/run.js").Run} Run */
 /** @typedef {import("../delivery/sender.js").Outgoing} Outgoing */
-/** @typedef {import("../delivery/sender.js").LinkState & { decl: unknown, evict(limit: string): void, reportDrop(limit: string): void }} Link */
+/** @typedef {import("../delivery/sender.js").LinkState & { decl: unknown, evict(limit: string): void, reportDrop(limit: string): void }} Base */
+/** @typedef {{ kind?: string, reason: string, limit?: string, note?: string, error?: string }} Refusal */
+/** @typedef {Base & { checkSubscriber?(): Refusal | undefined }} Link A client's has no check, since it dials its only peer. */
 
 /**
  * What `Responder` needs of its app.
@@ -144,7 +146,7 @@ export class Responder {
    * @param {any} payload
    */
   handleSubscribe(id, payload) {
-    const refusal = this.#listeners.add(id, payload?.targetSubName, this.#link.account);
+    const refusal = this.#link.checkSubscriber?.() ?? this.#listeners.add(id, payload?.targetSubName, this.#link.account);
     if (refusal) return this.refuse(id, refusal);
     this.respond(id, { payload: { targetSubId: id } });
   }
@@ -199,12 +201,12 @@ export class Responder {
   /**
    * Refuses a request, or a subscribe if there is no `kind`. The response names the limit that applied.
    * @param {string} id
-   * @param {{ kind?: string, reason: string, limit?: string, note?: string }} refusal
+   * @param {Refusal} refusal
    */
-  refuse(id, { kind, reason, limit, note }) {
+  refuse(id, { kind, reason, limit, note, error }) {
     this.#warn(`nacp:internal:${kind ? "request" : "subscribe"}:error`, reason, limit);
     const payload = limit && { error: `the receiver's limit \`${limit}\` was reached${note ? `: ${note}` : ""}`, isUnavailable: kind && true };
-    this.respond(id, { kind, isOk: false, whyNotOk: reason, payload });
+    this.respond(id, { kind, isOk: false, whyNotOk: reason, payload: error ? { error } : payload });
   }
 
   /**

@@ -1,17 +1,21 @@
 // @ts-check
 // The accepting side of a register (specification, section 4.2).
 
+import { isLocal } from "../transport/address.js";
 import { DecodeBudget } from "../wire/budget.js";
 import { ofLargestSource } from "../base/collections.js";
 import { MAX_FIRST } from "../wire/frames.js";
 import { covers } from "../base/names.js";
 import { bind, buffer, parse, read, write } from "./registering.js";
 import { Deadline } from "../base/timer.js";
+import { admittedUser, principalOf, tagOfUser, userOfApp } from "../link/user.js";
 import { parsePeer } from "../wire/validation.js";
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink} Link */
+/** @typedef {import("../link/user.js").User} User */
+/** @typedef {{ user: User, refusal?: undefined } | { user?: undefined, refusal: string }} Verdict */
 /** @typedef {any} Channel `channel.js` describes it. */
-/** @typedef {{ id: string, from: string, to: string, v?: { major: number }, payload: any, size: number, peer?: object, refusal?: string }} Register */
+/** @typedef {{ id: string, from: string, to: string, v?: { major: number }, payload: any, size: number, peer?: { link?: string }, refusal?: string }} Register */
 
 /**
  * What accepting needs of its app, beyond what other modules do.
@@ -49,44 +53,74 @@ export function accept(napp, channel) {
     /** @type {Uint8Array[]} */
     const early = [];
     read(channel, buffer(early, 4 * MAX_FIRST));
-    decide(napp, channel, register, (refusal) => napp.handshakes.delete(channel) && answer(napp, channel, register, early, refusal));
+    decide(napp, channel, register, (verdict) => napp.handshakes.delete(channel) && answer(napp, channel, register, early, verdict));
   });
 }
 
 /**
- * Calls `answer` with the refusal, if there is one, in the same turn in which it was decided.
+ * Calls `answer` with the verdict, in the same turn in which it was decided.
  * @param {App} napp
  * @param {Channel} channel
  * @param {Register} register
- * @param {(refusal?: string) => void} answer
+ * @param {(verdict: Verdict) => void} answer
  */
 async function decide(napp, channel, register, answer) {
   const { from, payload } = register;
-  const refusal = await judge(napp, channel, register);
-  if (refusal) return answer(refusal);
+  const verdict = await judge(napp, channel, register);
+  if (!verdict.user) return answer(verdict);
+  const inUse = { refusal: "appId-in-use" };
   for (;;) {
+    if (napp.isReserved(from) && principalOf(verdict.user) !== undefined) return answer({ refusal: "unauthorized" });
+    if (napp.isReserved(from) && verdict.user.role === "stranger") return answer(inUse);
     // Both dial each other, and one of the two connections is enough.
-    if (payload.link && napp.isDialling(from) && napp.app < from) return answer("appId-in-use");
+    if (payload.link && napp.isDialling(from) && napp.app < from) return answer(inUse);
     const link = napp.links.get(from);
-    if (!link?.isDirect) return answer();
+    if (!link?.isDirect) return answer(verdict);
     const { takeoverProbe } = napp.options;
-    if (takeoverProbe === 0 || (await link.isAlive(takeoverProbe))) return answer("appId-in-use");
+    if (takeoverProbe === 0 || (await link.isAlive(takeoverProbe))) return answer(inUse);
   }
 }
 
 /**
- * Returns why an app is not admitted, whether or not it is online already.
+ * Returns as which user an app is admitted, whether or not it is online already.
+ * @param {App} napp
+ * @param {Channel} channel
+ * @param {Register} register
+ * @returns {Promise<Verdict>}
+ */
+async function judge(napp, channel, register) {
+  const [{ admit }, { from, payload }] = [napp, register];
+  let refusal = checkRegister(napp, channel, register);
+  /** @type {User | undefined} */
+  let user;
+  if (!refusal && typeof admit === "function") {
+    const ask = async () => (user = admittedUser(from, await admit.call(napp, from, payload.auth, {})));
+    refusal = await napp.throttle.check(channel.source, from, payload.auth, ask);
+  }
+  return refusal ? { refusal } : { user: { ...(user ?? userOfApp(roleOf(napp, channel), from)), isWeb: channel.origin !== undefined } };
+}
+
+/**
+ * Returns why a register is refused before `admit` is asked, if it is.
  * @param {App} napp
  * @param {Channel} channel
  * @param {Register} register
  */
-async function judge(napp, { source, certificate }, { from, to, v, payload, refusal }) {
+function checkRegister(napp, { certificate }, { from, to, v, refusal }) {
   if (from === "*" || from === napp.app || refusal === "malformed") return "malformed";
   if (to !== napp.app) return "expect-mismatch";
   if (v?.major !== 2 || refusal === "version-mismatch") return "version-mismatch";
-  if (certificate && !covers(certificate.all, from)) return "unauthorized";
-  if (refusal || !napp.admit) return refusal;
-  return napp.throttle.check(source, from, payload.auth, () => napp.admit?.(from, payload.auth, {}));
+  return certificate && !covers(certificate.all, from) ? "unauthorized" : refusal;
+}
+
+/**
+ * Returns the role of a connection that no policy judges. A page of another site is not this machine's user, although it runs here.
+ * @param {App} napp
+ * @param {Channel} channel One in memory has no `source`.
+ */
+function roleOf({ admit }, { certificate, source, origin }) {
+  if (certificate) return "verified";
+  return !admit && [source, origin].every((place) => place === undefined || isLocal(place)) ? "local" : "stranger";
 }
 
 /**
@@ -109,24 +143,26 @@ export function reserveLink(napp, app) {
  * @param {Channel} channel
  * @param {Register} register
  * @param {Uint8Array[]} early
- * @param {string} [refusal]
+ * @param {Verdict} verdict
  */
-function answer(napp, channel, register, early, refusal) {
+function answer(napp, channel, register, early, { user, refusal }) {
   if (napp.isClosed) return channel.close();
   const parentId = register.id;
   /** @type {(type: string, meta: object, payload?: unknown) => string} */
   const say = (type, meta, payload) => write(napp, channel, napp.message(type, register.from, meta, payload));
   say("ack", { parentId });
-  if (!refusal) napp.links.get(register.from)?.dropIfDisplaced(register.peer);
-  if (!refusal && !reserveLink(napp, register.from)) refusal = "limit-reached";
-  if (refusal) {
-    say("response", { parentId, isOk: false, whyNotOk: refusal }, {});
+  const known = napp.links.get(register.from);
+  if (user && !known?.dropUnlessOf(user)) known?.dropIfDisplaced(register.peer);
+  if (!user || !reserveLink(napp, register.from)) {
+    say("response", { parentId, isOk: false, whyNotOk: refusal ?? "limit-reached" }, {});
     return channel.close();
   }
   channel.onregistered?.();
   channel.allowance = Infinity;
   const link = napp.link(register.from);
-  const greet = () => say("response", { parentId, isOk: true }, napp.describe(link));
-  const isAuthenticated = Boolean(napp.admit || channel.certificate);
+  link.user = user;
+  const tag = register.peer?.link && { user: tagOfUser(user) };
+  const greet = () => say("response", { parentId, isOk: true }, { ...napp.describe(link), ...tag });
+  const isAuthenticated = user.role === "verified";
   return bind(napp, channel, link, { ...register.peer, size: register.size, isAuthenticated }, early, { greet });
 }

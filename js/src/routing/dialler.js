@@ -27,7 +27,7 @@ const WORKER_WAIT = 2000;
 /** The longest wait while somebody waits for the first connection. */
 const IMPATIENT_WAIT = 1000;
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink} Link */
 /** @typedef {import("./credentials.js").Credentials} Credentials */
 /** @typedef {{ addresses: string[] } & Credentials} Place */
 /** @typedef {(address: string, share: Share) => Promise<boolean>} Attempt */
@@ -72,6 +72,8 @@ const IMPATIENT_WAIT = 1000;
  * @property {import("./router.js").Router} router
  * @property {Set<(value?: unknown) => void>} waiting
  * @property {(link: Link) => object} describe
+ * @property {(link: Link) => void} [handleDial] Called for each `connect`, once its app is known.
+ * @property {(link: Link, addresses: string[]) => boolean} [identifyDialled] Returns whether the link was another user's, and is dropped.
  * @property {(error: Error) => void} [handleDialFailure] Called for each failed redial, and each failed dial of a `forever` target.
  * @property {(wish: Wish) => void} keep Calls `Dialler.keep`, unless a subclass does not dial again.
  */
@@ -145,6 +147,7 @@ export class Dialler {
     const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0, sleeper: new Sleeper(), wait: FIRST_WAIT };
     this.#wishes.set(app, wish);
     this.#refused.delete(app);
+    this.#napp.handleDial?.(wish.link);
     if (forever) return this.#keepForever(wish, place, denials);
     wish.calls += 1;
     try {
@@ -456,7 +459,7 @@ export class Dialler {
     /** @param {RequestError} error */
     const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish, error);
     /** @type {Attempt} */
-    const attempt = (address, share) => this.#asCurrentUser((isStale) => this.#register(wish, { address, auth, headers }, share, isStale));
+    const attempt = (address, share) => this.#asCurrentUser((isStale) => this.#register(wish, { address, addresses, auth, headers }, share, isStale));
     const options = { failover: this.#failover, onskipped, denials };
     return tryEach(addresses, limit, wish.forever && addresses === wish.place?.addresses ? this.#withRests(wish, attempt) : attempt, options);
   }
@@ -486,11 +489,11 @@ export class Dialler {
   /**
    * Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another.
    * @param {Wish} wish
-   * @param {{ address: string } & Omit<Place, "addresses">} where
+   * @param {{ address: string } & Place} where
    * @param {Share} share
    * @param {() => boolean} isStale
    */
-  async #register(wish, { address, auth, headers }, share, isStale) {
+  async #register(wish, { address, addresses, auth, headers }, share, isStale) {
     const { link, sleeper } = wish;
     wish.isUrgent = false;
     this.#checkWanted(sleeper);
@@ -504,7 +507,8 @@ export class Dialler {
       const { answer, early, channel, roundTrip } = await this.#exchange(request, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && refusalError(refusal));
-      if (!error && !isObsolete() && link.dropIfOtherUser(peer?.user, { isRegistered: true })) {
+      const dropIfOther = () => link.dropIfOtherUser(peer?.user, { isRegistered: true }) || this.#napp.identifyDialled?.(link, addresses);
+      if (!error && !isObsolete() && dropIfOther()) {
         channel.close();
         throw new OtherUser();
       }

@@ -5,7 +5,9 @@ import { PROTOCOL } from "../base/limits.js";
 import { MAX_TIMER, backgroundTimer, extendedBy } from "../base/timer.js";
 
 /** @typedef {import("./relay.js").Uplink} Uplink */
-/** @typedef {{ type: string, id: string, from: string, t?: unknown, meta?: any, payload?: any, size: number }} Message */
+/** @typedef {{ type: string, id: string, from: string, t?: unknown, meta?: any, payload?: any, size: number, sender?: User }} Message */
+/** @typedef {import("../link/user.js").User} User */
+/** @typedef {{ user: User, sender?: User }} Admission As which user an app is admitted, and which one its gateway has named. */
 /**
  * @typedef {object} Sent
  * @property {string} id
@@ -60,8 +62,14 @@ export class Introduction {
   noRoute = new WeakSet();
   /** @type {WeakSet<Uplink>} Gateways at which the app is absent, and that will send a notice when it comes. */
   watchedBy = new WeakSet();
-  /** @type {WeakSet<Uplink>} The gateways through which `admit` lets the app come online, once. */
-  admittedBy = new WeakSet();
+  /** @type {WeakMap<Uplink, Admission>} The gateways through which `admit` lets the app come online, once. */
+  admittedBy = new WeakMap();
+  /** @type {User | undefined} The user that the gateway had named when the link came online. */
+  sender;
+  /** Whether the session began for another user, whose late requests may still arrive (specification, rule 20.3.10). */
+  isOfPreviousUser = false;
+  /** When the link last came online. A refusal that it has outlived stands for a while. */
+  onlineAt = -Infinity;
   /** @type {string | undefined} The reason of the latest refusal. */
   refusal;
   /** @type {import("./failures.js").Failures | undefined} Set while a `forever` peer refuses this app. */
@@ -76,7 +84,7 @@ export class Introduction {
     this.isUnanswered = false;
     this.noRoute = new WeakSet();
     this.#forgetPromises();
-    this.admittedBy = new WeakSet();
+    this.admittedBy = new WeakMap();
     this.refusal = this.#response = undefined;
   }
 
@@ -229,11 +237,15 @@ export class Introduction {
     return true;
   }
 
-  /** Stops retrying and doubting, and returns the buffered messages. */
-  finish() {
+  /**
+   * Stops retrying and doubting, and returns the buffered messages.
+   * @param {User} [sender] The user that the gateway has named, if the link comes online.
+   */
+  finish(sender) {
+    [this.sender, this.onlineAt] = [sender, performance.now()];
     this.isInDoubt = this.hasGap = false;
     this.#forgetPromises();
-    this.admittedBy = new WeakSet();
+    this.admittedBy = new WeakMap();
     for (const sent of this.#sent) sent.claimed = undefined;
     this.failures = this.halfOpenBy = this.refusal = this.retryBy = undefined;
     clearTimeout(this.#timer);

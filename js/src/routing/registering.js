@@ -176,7 +176,7 @@ export function bind(napp, channel, link, theirs, early, handshake) {
   channel.limit = napp.limits.maxMessageBytes;
   // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
   const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);
-  link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : `app ${link.app}` }, handshake);
+  link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : link.consumer }, handshake);
   // A callback may have reauthenticated.
   if (link.channel !== channel) return;
   const receive = (bytes) => {

@@ -4,7 +4,7 @@
 import { FULL } from "../transport/channel.js";
 import { Queue } from "../base/collections.js";
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink} Link */
 /** @typedef {{ unsent: number, send(frame: Uint8Array): void, drained(callback: () => void): void }} Channel */
 
 /**
@@ -16,6 +16,8 @@ export class Uplink {
   #queue = new Queue();
   /** The bytes in that queue. */
   unsent = 0;
+  /** @type {{ app: unknown, user?: import("../link/user.js").User } | undefined} The connection's last sender notice. */
+  notice;
   #isBlocked = false;
   #channel;
 
@@ -28,6 +30,14 @@ export class Uplink {
     this.#channel = channel;
     /** Carries introductions and their responses, which belong to no outbox. */
     this.handshakes = new Relay(this);
+  }
+
+  /**
+   * Returns the user that the gateway has named for the message of `app` that is being handled.
+   * @param {string} app
+   */
+  senderOf(app) {
+    return this.notice?.app === app ? this.notice.user : undefined;
   }
 
   /**

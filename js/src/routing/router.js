@@ -1,6 +1,7 @@
 // @ts-check
 // Links to apps behind gateways: introductions, routes and presence notices (specification, section 9).
 
+import { ABANDON } from "../jobs/abandon.js";
 import { reserveLink } from "./accepting.js";
 import { FULL } from "../transport/channel.js";
 import { LASTING, NOT_ADMITTED, RequestError } from "../base/error.js";
@@ -10,9 +11,13 @@ import { RECEIPT, isNativeId, isUnqueuedId, unqueuedId } from "../wire/ids.js";
 import { Introduction, pauseOf } from "./introduction.js";
 import { Relay, Uplink } from "./relay.js";
 import { Deadline } from "../base/timer.js";
-import { announcesSession, isWithin, parseIntroduction } from "../wire/validation.js";
+import { admittedUser, isSameUser, principalOf, relayedUser, tagOfUser, userOfApp } from "../link/user.js";
+import { announcesSession, isWithin, parseIntroduction, parseSender } from "../wire/validation.js";
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink} Link */
+/** @typedef {import("../link/user.js").User} User */
+/** @typedef {import("./introduction.js").Admission} Admission */
+/** @typedef {(refusal: string | undefined, user?: User) => void} Decided Receives the verdict of `admit`. */
 /** @typedef {import("./introduction.js").Message} Message */
 
 const INTRODUCE = "NApp.introduce";
@@ -20,6 +25,10 @@ const INTRODUCE = "NApp.introduce";
 const MAX_INTRODUCTION_BYTES = 2048;
 /** Message types that show that their sender believes it has a link to this app. */
 const OPENS_LINK = new Set(["request", "signal", "subscribe"]);
+/** The requests that only maintain a link or serve this app's own, and so need no user. */
+const NEEDS_NO_USER = new Set([ABANDON, INTRODUCE, "NApp.declare", "NApp.health", "NApp.heartbeat", "NApp.part", "NApp.state"]);
+/** The least milliseconds for which a refusal stands, so that a refused app's requests cannot keep its link offline. */
+const REFUSAL = 1000;
 
 export class Router {
   /** @type {Map<Link, Uplink>} The online gateways that this app chose. */
@@ -30,7 +39,7 @@ export class Router {
   #wanted = new Map();
   /** @type {Map<string, Link>} Those of them that have ended with `unauthorized`, and that a reauthentication revives. */
   #refused = new Map();
-  /** @type {Map<string, (refusal?: string) => void>} The pending questions to `admit`, each with what follows its verdict. */
+  /** @type {Map<string, Decided>} The pending questions to `admit`, each with what follows its verdict. */
   #applicants = new Map();
   /** @type {WeakSet<Link>} The links to the apps that this one has addressed first, or dialled. */
   #addressed = new WeakSet();
@@ -255,9 +264,11 @@ export class Router {
     const uplink = this.#uplinks.get(gateway);
     if (!uplink || from === "*" || from === this.#napp.app) return;
     if (from === gateway.app) {
-      const isNotice = type === "notify" && gateway.isNative && meta?.targetSubName === "NApp.presence" && meta.seq === undefined;
-      return isNotice ? this.#handlePresence(uplink, payload ?? {}) : gateway.receive(message);
+      const notice = type === "notify" && gateway.isNative && meta?.seq === undefined && meta?.targetSubName;
+      if (notice === "NApp.sender") return this.#handleSender(uplink, payload ?? {});
+      return notice === "NApp.presence" ? this.#handlePresence(uplink, payload ?? {}) : gateway.receive(message);
     }
+    message.sender = uplink.senderOf(from);
     if (type === "request" && meta?.target === INTRODUCE && announcesSession(payload)) return this.#handleIntroduction(uplink, message);
     const link = this.#napp.links.get(from);
     // A gateway continues to send receipts after the app has connected directly.
@@ -271,10 +282,39 @@ export class Router {
     }
     if (type === "ack") return link?.receive(message, link.channel?.gateway === gateway);
     if (link?.state !== "online") return this.#handleEarly(uplink, message);
-    if (link.channel?.gateway === gateway || !(link.isNative || this.#needsAdmission(link))) return link.receive(message);
+    if (link.channel?.gateway === gateway) return this.#deliver(uplink, link, message);
+    if (!link.isNative && !this.#napp.hasPolicy) return link.isOfOtherThan(relayedUser(from, message.sender, gateway)) || link.receive(message);
     // A foreign app has replaced the native one. Anything else off the route is stale, and will be replayed on it.
     if (isNativeId(message.id)) this.#recordGap(uplink, link);
     else link.lose("reintroduced");
+  }
+
+  /**
+   * Passes a message to its link, unless it would be handled as a user who has not sent it, or has been refused.
+   * @param {Uplink} uplink
+   * @param {Link} link
+   * @param {Message} message
+   */
+  #deliver(uplink, link, message) {
+    const { type, meta } = message;
+    if (type !== "subscribe" && (type !== "request" || NEEDS_NO_USER.has(meta?.target))) return link.receive(message);
+    const { isOfPreviousUser, onlineAt } = this.#introductionOf(link);
+    if (isOfPreviousUser) return;
+    if (link.user?.role !== "none" || performance.now() - onlineAt < link.patience(REFUSAL)) return link.receive(message);
+    // That asks `admit` again, and makes the app replay the message.
+    link.lose("reintroduced");
+    this.#handleEarly(uplink, message);
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {{ app?: any, user?: unknown }} notice
+   */
+  #handleSender(uplink, { app, user }) {
+    uplink.notice = { app, user: /** @type {User | undefined} */ (parseSender(user)) };
+    const link = this.#napp.links.get(app);
+    // What follows would pass for the messages of the previous user.
+    if (link?.channel?.gateway === uplink.gateway && !isSameUser(this.#introductionOf(link).sender, uplink.notice.user)) link.lose("reintroduced");
   }
 
   /**
@@ -295,14 +335,18 @@ export class Router {
     const known = this.#napp.links.get(message.from);
     if (!known || !this.#introductions.has(known)) {
       if (!OPENS_LINK.has(message.type)) return;
-      if (this.#napp.admit || known?.isAuthenticated) return this.#warn("not-registered", message.from);
+      if (this.#napp.hasPolicy || known?.isAuthenticated) return this.#warn("not-registered", message.from);
     }
+    // A foreign app does not replay the message for the next link.
+    const isForeign = !this.#napp.hasPolicy && OPENS_LINK.has(message.type) && !isNativeId(message.id);
+    if (isForeign && known?.isForeign) known.dropUnlessOf(relayedUser(message.from, message.sender, uplink.gateway));
     const link = this.#open(message.from);
     if (!link) return;
     const introduction = this.#introductionOf(link);
     introduction.handleLife();
     this.#recordGap(uplink, link);
-    if (this.#isAdmitted(uplink, link) && !introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
+    const isExpected = !this.#needsAdmission(link) || introduction.admittedBy.has(uplink);
+    if (isExpected && !introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
     if (!introduction.isUnanswered) this.#introduce(link, uplink);
   }
 
@@ -347,37 +391,65 @@ export class Router {
    * @param {Uplink} uplink
    * @param {Message} message
    */
-  #handleIntroduction(uplink, { id, from, t, payload }) {
+  #handleIntroduction(uplink, { id, from, t, payload, sender }) {
     this.#acknowledge(uplink, from, id);
     const { peer, refusal } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
     /** @param {string} [whyNotOk] */
     const refuse = (whyNotOk) => this.#respond(uplink, from, { parentId: id, isOk: false, whyNotOk }, {});
     if (!peer) return refuse(refusal);
     const kept = isWithin(payload, MAX_INTRODUCTION_BYTES) ? payload : {};
-    const accept = () => this.#accept(uplink, { id, from, t, payload: kept }, peer);
     const link = this.#napp.links.get(from);
     // On a long route a retry crosses our response, and a replay would send everything twice.
     const wouldReplay = link?.channel?.gateway === uplink.gateway && link.knows(peer) && link.awaitsAck;
     if (wouldReplay && this.#introductions.get(link)?.takeRepeat(id, payload.repeats, link)) return;
-    const isExpected = link && !this.#needsAdmission(link) && (this.wants(link) || this.#introductions.get(link)?.isUnanswered);
-    if (!this.#napp.admit || isExpected) return accept();
-    this.#askPolicy(uplink, from, "introduction", (reason) => (reason ? refuse(reason) : accept()));
+    /** @type {Decided} */
+    const decided = (reason, admitted) => {
+      const known = this.#napp.links.get(from);
+      const isExpected = known && !this.#needsAdmission(known) && (this.wants(known) || this.#introductions.get(known)?.isUnanswered);
+      const admission = reason && !isExpected ? undefined : this.#identify(uplink, from, sender, admitted);
+      if (admission) this.#accept(uplink, { id, from, t, payload: kept }, peer, admission);
+      else refuse(reason ?? "unauthorized");
+    };
+    if (this.#napp.hasPolicy) this.#askPolicy(uplink, from, "introduction", decided);
+    else decided(undefined);
   }
 
   /**
-   * Whether `admit` decides each time that the app comes online through a gateway (specification, rule 10.2).
+   * Returns the admission of an app behind a gateway, unless its user must not have that id (specification, rules 20.1.3 to 20.1.6).
+   * @param {Uplink} uplink
+   * @param {string} app
+   * @param {User | undefined} sender
+   * @param {User} [admitted] Absent if `admit` has refused the app, or there is no policy.
+   * @returns {Admission | undefined}
+   */
+  #identify({ gateway }, app, sender, admitted) {
+    const refused = { ...userOfApp("none", app), isAddressable: sender?.isAddressable ?? true };
+    let user = this.#napp.hasPolicy ? (admitted ?? refused) : relayedUser(app, sender, gateway);
+    // `admit` has seen only the id, which the gateway may have let a principal choose.
+    if (admitted && principalOf(admitted) === undefined && sender?.role === "verified") user = sender;
+    const isPrincipal = [user, sender].some((each) => principalOf(each) !== undefined);
+    return isPrincipal && this.#napp.isReserved(app) ? undefined : { user, sender };
+  }
+
+  /**
+   * Whether a refusal by `admit` keeps the app from coming online through a gateway (specification, rules 10.2 and 10.1.3).
    * @param {Link} link
    */
   #needsAdmission(link) {
-    return Boolean(this.#napp.admit) && !this.#addressed.has(link) && !this.#napp.redials(link);
+    const isGuest = !this.#addressed.has(link) && !this.#napp.redials(link);
+    return this.#napp.hasPolicy && (isGuest || link.user?.role === "verified");
   }
 
   /**
+   * Returns the admission of the process that has answered an introduction, if it has one.
    * @param {Uplink} uplink
    * @param {Link} link
+   * @param {User | undefined} sender
    */
-  #isAdmitted(uplink, link) {
-    return !this.#needsAdmission(link) || this.#introductionOf(link).admittedBy.has(uplink);
+  #admissionOf(uplink, link, sender) {
+    if (!this.#napp.hasPolicy) return this.#identify(uplink, link.app, sender);
+    const admission = this.#introductionOf(link).admittedBy.get(uplink);
+    return isSameUser(admission?.sender, sender) ? admission : undefined;
   }
 
   /**
@@ -385,7 +457,7 @@ export class Router {
    * @param {Uplink} uplink
    * @param {string} app
    * @param {"introduction" | "response"} occasion
-   * @param {(refusal?: string) => void} decided
+   * @param {Decided} decided
    */
   #askPolicy(uplink, app, occasion, decided) {
     const { admit, limits, relayedThrottle } = this.#napp;
@@ -394,11 +466,14 @@ export class Router {
     if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return decided("limit-reached");
     this.#applicants.set(key, decided);
     if (isPending) return;
-    relayedThrottle.check(app, app, undefined, () => admit?.(app, undefined, { gateway: uplink.gateway.app })).then((reason) => {
+    /** @type {User | undefined} */
+    let user;
+    const ask = async () => (user = admittedUser(app, typeof admit === "function" && await admit(app, undefined, { gateway: uplink.gateway.app })));
+    relayedThrottle.check(app, app, undefined, ask).then((reason) => {
       const latest = this.#applicants.get(key);
       this.#applicants.delete(key);
       if (reason === "unauthorized") this.#revoke(uplink, app);
-      latest?.(reason);
+      latest?.(reason, reason ? undefined : user);
     });
   }
 
@@ -418,18 +493,20 @@ export class Router {
    * Disregards a response, and introduces again once the app is admitted, which makes it replay what it has sent meanwhile.
    * @param {Uplink} uplink
    * @param {Link} link
+   * @param {User | undefined} sender
    */
-  #admitResponder(uplink, link) {
+  #admitResponder(uplink, link, sender) {
     const introduction = this.#introductionOf(link);
     // Going offline sends an introduction. Through another gateway, it would move the app there, and need another admission.
     if (link.state === "online") introduction.retryBy = uplink;
     link.lose("reintroduced");
     introduction.isUnanswered = true;
-    this.#askPolicy(uplink, link.app, "response", (refusal) => {
+    if (this.#napp.hasPolicy) this.#askPolicy(uplink, link.app, "response", (refusal, admitted) => {
       const isCurrent = this.#introductions.get(link) === introduction && this.#uplinks.get(uplink.gateway) === uplink;
-      if (refusal || !isCurrent) return;
+      const admission = refusal && this.#needsAdmission(link) ? undefined : this.#identify(uplink, link.app, sender, admitted);
+      if (!admission || !isCurrent) return;
       // If the app's own introduction has brought the link online meanwhile, it was online first, and has replayed nothing since.
-      if (link.state !== "online") introduction.admittedBy.add(uplink);
+      if (link.state !== "online") introduction.admittedBy.set(uplink, admission);
       else if (link.channel?.gateway !== uplink.gateway) return;
       this.#introduce(link, uplink);
     });
@@ -440,8 +517,11 @@ export class Router {
    * @param {Uplink} uplink
    * @param {Pick<Message, "id" | "from" | "t" | "payload">} message
    * @param {Record<string, unknown>} peer
+   * @param {Admission} admission
+   * @returns {unknown}
    */
-  #accept(uplink, { id, from, t, payload }, peer) {
+  #accept(uplink, message, peer, admission) {
+    const { id, from, t, payload } = message;
     if (this.#uplinks.get(uplink.gateway) !== uplink || this.#napp.isClosed) return;
     const link = this.#open(from);
     if (!link) return this.#respond(uplink, from, { parentId: id, isOk: false, whyNotOk: "limit-reached" }, {});
@@ -450,6 +530,14 @@ export class Router {
     if (this.#napp.logins.needsRegister(link.app, peer.user)) return;
     const introduction = this.#introductionOf(link);
     if (introduction.isOutdated(peer.instance, t)) return;
+    if (link.isOfOtherThan(admission.user)) {
+      if (link.state === "online") return this.#challenge(uplink, link, peer.link);
+      introduction.restart();
+      link.expel();
+      return this.#accept(uplink, message, peer, admission);
+    }
+    // The app learns its tag from the response, before the link is online here.
+    link.user = admission.user;
     introduction.handleLife();
     const hasCrossed = introduction.isCrossedBy(uplink);
     introduction.wasCrossed ||= hasCrossed;
@@ -458,7 +546,7 @@ export class Router {
     const isKnown = link.knows(peer);
     const resumes = isKnown && !introduction.isInDoubt && !introduction.hasGap && !awaitsTag;
     if (!resumes) this.#doubt(uplink, link, peer.link);
-    introduction.admittedBy.add(uplink);
+    introduction.admittedBy.set(uplink, admission);
     if (hasCrossed && precedes(this.#napp.app, from)) this.#introduce(link, uplink);
     const maxBytes = Math.min(Number(peer.maxMessageBytes ?? Infinity), uplink.gateway.maxMessageBytes);
     const describe = () => link.describeRequests({ ...this.#napp.decl, ...this.#session(link) }, maxBytes, peer);
@@ -470,7 +558,7 @@ export class Router {
     };
     if (resumes) {
       if (link.dropIfOtherUser(peer.user)) return this.#searchAfterDrop(link, uplink);
-      introduction.finish();
+      introduction.finish(admission.sender);
       link.readCurrent(undefined, payload);
       return link.reroute(this.#relay(uplink, link), respond);
     }
@@ -503,13 +591,24 @@ export class Router {
   }
 
   /**
+   * Another user's introduction may be stale, so only a response can take the id from an online link (specification, rule 10.1.4).
+   * @param {Uplink} uplink
+   * @param {Link} link
+   * @param {unknown} claimed
+   */
+  #challenge(uplink, link, claimed) {
+    this.#doubt(uplink, link, claimed);
+    if (!this.#introductionOf(link).isUnanswered) this.#introduce(link, uplink);
+  }
+
+  /**
    * Handles the response to one of this app's introductions.
    * @param {Uplink} uplink
    * @param {Link} link
    * @param {Message} message
    * @param {import("./introduction.js").Sent} answered
    */
-  #handleResponse(uplink, link, { id, meta, payload, size }, { claimed, sentAt }) {
+  #handleResponse(uplink, link, { id, meta, payload, size, sender }, { claimed, sentAt }) {
     if (meta.whyNotOk !== "no-route") {
       this.#acknowledge(uplink, link.app, id);
       this.#introductionOf(link).handleLife();
@@ -525,17 +624,25 @@ export class Router {
       return this.#introduce(link, uplink);
     }
     const isBound = link.channel?.gateway === uplink.gateway && link.knows(peer);
-    if (!isBound && !this.#isAdmitted(uplink, link)) return this.#admitResponder(uplink, link);
+    const admitted = isBound ? link.user : this.#admissionOf(uplink, link, sender)?.user;
+    if (!admitted) return this.#admitResponder(uplink, link, sender);
+    // Another process could replace a foreign app unnoticed.
+    const user = this.#napp.hasPolicy && !peer.link && admitted.role !== "none" ? userOfApp("stranger", link.app) : admitted;
+    if (link.dropUnlessOf(user)) return this.#searchAnew(link.app, uplink);
     if (link.dropIfOtherUser(peer.user) || link.dropIfDisplaced(peer)) return this.#searchAfterDrop(link, uplink);
     const roundTrip = performance.now() - sentAt;
     if (isBound) return link.recordRoundTrip(roundTrip);
     const introduction = this.#introductionOf(link);
-    const early = introduction.finish();
-    link.bind(this.#relay(uplink, link), { ...peer, size, source: `app ${link.app}` }, { roundTrip });
+    const early = introduction.finish(sender).filter((message) => isSameUser(message.sender, sender));
+    const [tag, knownAs] = [tagOfUser(user), payload.knownAs];
+    introduction.isOfPreviousUser = tag !== undefined && typeof knownAs === "string" && knownAs !== tag;
+    link.user = user;
+    link.bind(this.#relay(uplink, link), { ...peer, size, source: link.consumer }, { roundTrip });
     if (link.isNative) link.readCurrent(id, payload);
     for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);
-    // The response may be older than the app's introduction through the other gateway, where it would then stay.
-    if (introduction.wasCrossed && link.state === "online") this.#introduce(link, uplink);
+    // The response may be older than the app's introduction through the other gateway, where it would then stay. And a session of the
+    // previous user ends only when the app sees the present tag.
+    if ((introduction.wasCrossed || introduction.isOfPreviousUser) && link.state === "online") this.#introduce(link, uplink);
   }
 
   /**
@@ -601,7 +708,15 @@ export class Router {
    */
   #searchAfterDrop(link, uplink) {
     // A link that is wanted has already begun to search.
-    const next = this.wants(link) ? undefined : this.#open(link.app);
+    if (!this.wants(link)) this.#searchAnew(link.app, uplink);
+  }
+
+  /**
+   * @param {string} app
+   * @param {Uplink} uplink
+   */
+  #searchAnew(app, uplink) {
+    const next = this.#open(app);
     if (next) this.#search(next, uplink);
   }
 
@@ -643,11 +758,12 @@ export class Router {
   }
 
   /**
-   * Returns the keys of an introduction or its response that identify the session, and the user for whom it began.
+   * Returns the keys of an introduction or its response that identify the session, and as whom each side knows the other.
    * @param {Link} link
    */
   #session(link) {
-    return { ...this.#napp.session(link), ...(link.state !== "dropped" && this.#napp.logins.knownAs(link.app)) };
+    const user = link.isForeign ? undefined : tagOfUser(link.user);
+    return { ...this.#napp.session(link), ...(user && { user }), ...(link.state !== "dropped" && this.#napp.logins.knownAs(link.app)) };
   }
 
   /**

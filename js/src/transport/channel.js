@@ -1,9 +1,9 @@
 // @ts-check
 // Connections that carry frames. Each has `send(frame)`, `written` (bytes that it was given), `unsent` (those that wait here),
 // `drained(callback)`, `close()`, `limit` (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that
-// was accepted has an `allowance`, too: how many bytes may still come, and a `source` and `onregistered()`. Where single reads are
-// visible, `onbytes(length)` precedes them. One that was dialled may have `demote()`, after which its IP address is tried last.
-// One that belongs to a link may call `solicit()`, which makes the peer send a message.
+// was accepted has an `allowance`, too: how many bytes may still come, a `source`, `onregistered()`, and a page's `origin`.
+// Where single reads are visible, `onbytes(length)` precedes them. One that was dialled may have `demote()`, after which its IP address
+// is tried last. One that belongs to a link may call `solicit()`, which makes the peer send a message.
 
 import { MAX_MESSAGE } from "../wire/frames.js";
 import { backgroundTimer } from "../base/timer.js";

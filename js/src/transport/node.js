@@ -1,5 +1,6 @@
 // What Node has and browsers have not: TCP, and servers.
 
+import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { Agent, createServer as createHttpServer } from "node:http";
 import { createServer, isIP } from "node:net";
@@ -20,6 +21,10 @@ export { Fallback, dialStandard, isStandardConfigured } from "./standard.js";
 
 /** Bytes in a TLS record to a `wss://` address. A proxy that ends TLS forwards only whole records, and 16 KiB take 14 s at 1.2 kB/s. */
 const MAX_WEB_RECORD = 4096;
+
+/** The HTTP headers by which a reverse proxy shows itself. */
+const FORWARDED = /^(forwarded|via|x-forwarded-.+|x-real-ip|(x|true|fastly|fly)-client-ip|cf-connecting-ip)$/;
+const REMEDY = 'set the option `admit` to a function, or to "everybody"';
 
 let ws;
 let loadError;
@@ -148,25 +153,29 @@ export async function dialTcp(address, signal, security) {
   }
 }
 
-/** Accepts connections for an app. Returns `{ address, isLoopback, requiresCertificate, close() }`. */
+/** Accepts connections for an app. Returns `{ address, close() }`. */
 export async function listen(address, napp) {
   const [scheme = ""] = /^\w+:\/\//.exec(address) ?? [];
   const create = { "": createTcpServer, "tls://": createSecureServer, "ws://": createWebServer }[scheme];
   if (!create) throw new TypeError(`cannot listen on \`${address}\`: expected HOST:PORT, tls://HOST:PORT or ws://HOST:PORT`);
   const { host, port } = parts(address.slice(scheme.length));
+  const { address: ip } = await lookup(host);
+  if (!napp.admit && !isLocal(sourceOf(ip)) && !(scheme === "tls://" && napp.tls?.ca)) {
+    throw new Error(`refusing to listen on \`${address}\` without authentication: bind to loopback, or ${REMEDY}`);
+  }
   // Keyed by endpoints, because a TLS socket does not expose the TCP socket that it wraps.
   const accepted = new Map();
   const endpoints = (socket) => `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
   const accept = (channel, stream) => {
-    const { socket, origin } = accepted.get(endpoints(stream)) ?? {};
-    if (!origin) return void stream.destroy();
+    const { socket, arrival } = accepted.get(endpoints(stream)) ?? {};
+    if (!arrival) return void stream.destroy();
     if (stream.encrypted) watchRecords(socket, stream, channel);
     // Bytes count as they come, and not when their message is whole.
     stream.on("data", ({ length }) => {
       channel.allowance -= length;
       if (channel.allowance < 0) stream.destroy();
     });
-    napp.accept(Object.assign(channel, origin));
+    napp.accept(Object.assign(channel, arrival));
   };
   const server = create(napp, accept);
   server.prependListener("connection", (socket) => {
@@ -174,17 +183,12 @@ export async function listen(address, napp) {
     const remove = napp.unregistered.add(source, () => socket.destroy());
     const key = endpoints(socket);
     socket.once("close", remove).once("close", () => accepted.delete(key));
-    accepted.set(key, { socket, origin: { source, onregistered: remove } });
+    accepted.set(key, { socket, arrival: { source, onregistered: remove } });
   });
-  server.listen(port, host);
+  server.listen(port, ip);
   await new Promise((resolve, reject) => server.once("listening", resolve).once("error", reject));
   const shown = host.includes(":") ? `[${host}]` : host;
-  return {
-    address: `${scheme}${shown}:${server.address().port}`,
-    isLoopback: isLocal(sourceOf(server.address().address)),
-    requiresCertificate: scheme === "tls://" && Boolean(napp.tls.ca),
-    close: () => server.close(),
-  };
+  return { address: `${scheme}${shown}:${server.address().port}`, close: () => server.close() };
 }
 
 function createTcpServer(_, accept) {
@@ -202,9 +206,19 @@ function createSecureServer({ tls: { ca, cert, key } = {}, options: { handshakeT
 }
 
 /** Creates an HTTP server that only upgrades to WebSocket, within the handshake timeout. Pages need a local or listed origin. */
-function createWebServer({ origins, options }, accept) {
-  // A browser lets every page try, at addresses that only its user can reach.
-  const verifyClient = ({ origin }) => origin === undefined || isLocal(origin) || origins.includes(origin) || origins.includes("*");
+function createWebServer(napp, accept) {
+  const { origins, options } = napp;
+  let hasWarned = false;
+  const verifyClient = ({ origin, req }, done) => {
+    // A browser lets every page try, at addresses that only its user can reach.
+    if (origin !== undefined && !isLocal(origin) && !origins.includes(origin) && !origins.includes("*")) return done(false);
+    if (napp.admit || isFromThisMachine(req.headers)) return done(true);
+    const text = `refusing a client that came through a proxy, or by a host name other than loopback's: ${REMEDY}`;
+    // A browser does not show the response to its page.
+    if (!hasWarned) console.warn(`nacp: ${text}`);
+    hasWarned = true;
+    done(false, 403, text, { "Content-Type": "text/plain" });
+  };
   const upgrader = new (fromWs("WebSocketServer"))({ noServer: true, clientTracking: false, verifyClient });
   const timers = new WeakMap();
   const refuse = (_, response) => response.writeHead(426, { upgrade: "websocket", connection: "close" }).end("Upgrade Required");
@@ -218,8 +232,13 @@ function createWebServer({ origins, options }, accept) {
       timers.get(stream).cancel();
       const reader = {};
       watchFrames(stream, reader);
-      accept(new WebChannel(socket, reader), stream);
+      accept(Object.assign(new WebChannel(socket, reader), { origin: request.headers.origin }), stream);
     }));
+}
+
+/** A connection to loopback may come from a reverse proxy, or from a site whose name has been made to resolve to it. */
+function isFromThisMachine(headers) {
+  return isLocal(headers.host?.toLowerCase() ?? "") && !Object.keys(headers).some((name) => FORWARDED.test(name));
 }
 
 export class TcpChannel {

@@ -107,6 +107,7 @@ const PEER = schema({}, { instance: isId, link: isId, wire: isCount, maxMessageB
 /** These are apart, because an invalid one is ignored. */
 const GATEWAY = schema({}, { relayWindow: isCount });
 const USER = schema({}, { user: (tag) => fits(tag, MAX_USER_TAG_BYTES) });
+const SENDER = schema({ role: oneOf("local", "verified", "stranger"), name: isName, isAddressable: isBoolean }, { owner: isName, isWeb: isBoolean });
 const UNREGISTER = schema({ link: isId }, { started: isIds });
 const OPEN_REQUESTS = schema({ open: isIds, until: Number.isFinite });
 
@@ -176,6 +177,14 @@ export function parseOpenRequests(payload) {
 }
 
 /**
+ * Returns the user of a sender notice, if it is readable.
+ * @param {unknown} user
+ */
+export function parseSender(user) {
+  return pick(user, SENDER);
+}
+
+/**
  * Returns whether a payload has any of the keys by which a native app announces its session. A foreign app sends none.
  * @param {any} payload
  */
@@ -200,7 +209,8 @@ export function parsePeer(payload, maxDeclBytes) {
   // Such an app cannot be treated as foreign: it acts as a native one once it has seen this app's keys.
   if (announcesSession(peer) && !(peer.instance && peer.link && Number(peer.wire) >= NATIVE_WIRE)) return { refusal: "version-mismatch" };
   if (!isWithin(decl, maxDeclBytes)) return { refusal: "limit-reached" };
-  return { peer: { ...peer, ...pick(payload, GATEWAY), ...pick(payload, USER), decl, isGateway: payload.isGateway === true } };
+  const flags = { isGateway: payload.isGateway === true, generated: payload.generated === true };
+  return { peer: { ...peer, ...pick(payload, GATEWAY), ...pick(payload, USER), decl, ...flags } };
 }
 
 /**

@@ -3,10 +3,11 @@
 
 import { DRAINING, RequestError, TIMED_OUT, failure } from "../base/error.js";
 import { Reporter } from "./reporter.js";
-import { Run, seal } from "../jobs/run.js";
+import { Run, seal, shownTo } from "../jobs/run.js";
 import { MAX_TIMER, backgroundTimer } from "../base/timer.js";
+import { isSameUser } from "../link/user.js";
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink} Link */
 
 /** Milliseconds between probes of a hub, however short its lease is. */
 const MIN_PROBE_INTERVAL = 10;
@@ -81,7 +82,7 @@ export class Attempts {
    */
   join(hub, { id, key }) {
     const attempt = this.#byHub.get(hub.app)?.get(key);
-    if (attempt?.outcome) hub.respond(id, { ...attempt.outcome, kind: "event", isJoined: true });
+    if (attempt?.outcome) hub.respond(id, { ...shownTo(hub, attempt.outcome), kind: "event", isJoined: true });
     else attempt?.run.join(hub, id, { isJoined: true });
     return attempt !== undefined;
   }
@@ -215,7 +216,10 @@ export class Attempts {
    * @param {unknown[]} payload
    */
   async #report(attempt, payload) {
-    return this.#hubOf(attempt).requestOnce("NApp.report", payload).catch((error) => {
+    const hub = this.#hubOf(attempt);
+    // Another user may have taken the hub's id.
+    if (hub.user && !hub.isHub && !isSameUser(hub.user, attempt.run.submitter)) throw new RequestError("no-route");
+    return hub.requestOnce("NApp.report", payload).catch((error) => {
       if (error.reason === "superseded") this.#release(attempt, "superseded");
       throw error;
     });

@@ -4,20 +4,27 @@ import { ABANDON } from "../jobs/abandon.js";
 import { Attempts } from "./attempts.js";
 import { digest } from "./digest.js";
 import { ABORTED, DEADLINE_EXCEEDED, DRAINING, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
+import { describe, isInternal } from "./failure.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "../base/limits.js";
 import { Listing } from "./listing.js";
-import { allows } from "../base/names.js";
-import { Run, seal } from "../jobs/run.js";
+import { Run, seal, shownTo } from "../jobs/run.js";
 import { OPEN } from "../wire/segment.js";
 import { Slots } from "./slots.js";
 import { enforceLimit, runWithStreams } from "../jobs/streamrun.js";
+import { ownerOf, scopeOf, subjectOf } from "../link/user.js";
 import { fits, parsePayload } from "../wire/validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
 const LOCATED = { active: "active", succeeded: "succeeded", failed: "ended", aborted: "ended" };
 
 const KEYED_STREAMS = "a job with streams cannot have a key or run under a hub";
+const NOT_ADMITTED = "the app has not admitted this one, which may only respond to it";
+const TRANSIENT_OWNER = "a key needs a user who can return, and this app's id was generated: give it a fixed name, or have the server's "
+  + "`admit` return a `principal`";
+
+/** Milliseconds between the console's lines about refused hubs. */
+const HUB_LOG_INTERVAL = 60_000;
 
 export class Handlers {
   #tables = { ability: new Map(), event: new Map() };
@@ -25,7 +32,7 @@ export class Handlers {
   #keyed;
   #attempts;
   #listing;
-  #hubs;
+  #hubLoggedAt = -Infinity;
   /** Handlers that are running or queued. */
   #unfinished = 0;
   #isDraining = false;
@@ -34,12 +41,10 @@ export class Handlers {
   #awaited = new Set();
   #napp;
 
-  constructor(napp, { hubs, operators = [] }) {
-    if (![hubs ?? [], operators].every(Array.isArray)) throw new TypeError("`hubs` and `operators` must be arrays of app ids");
+  constructor(napp) {
     this.#napp = napp;
-    this.#hubs = hubs;
     this.#attempts = new Attempts(napp, () => this.#checkDrained());
-    this.#listing = new Listing(operators);
+    this.#listing = new Listing();
     this.#keyed = new KeyedJobs(napp.limits, (limit) => napp.warn({ name: "napp:internal:job:warning", reason: "result-evicted", limit }));
   }
 
@@ -126,6 +131,7 @@ export class Handlers {
   /** Runs the handler of a request, or says that there is none. */
   serve(link, request) {
     const { id, kind, target, key } = request;
+    if (link.user.role === "none" && target !== "NApp.health") return link.refuse(id, { kind, reason: "forbidden", error: NOT_ADMITTED });
     if (target === "NApp.submit") return link.respond(id, { ...UNSUPPORTED, kind });
     if (kind === "event" && target === OPEN) return this.#serveStreams(link, request);
     if (kind === "event" && key) return this.#serveKeyed(link, request);
@@ -170,21 +176,23 @@ export class Handlers {
       const error = `a job key may have at most ${PROTOCOL.maxKeyBytes} bytes`;
       return link.respond(id, { kind, isOk: false, whyNotOk: "processor-rejected", payload: { error } });
     }
-    if (this.#attempts.join(link, request)) return;
+    if (link.isHub && this.#attempts.join(link, request)) return;
     if (request.target === "NApp.attempt") return this.#startAttempt(link, request);
     const { name, mode, submission, argument } = parseKeyed(request) ?? {};
     if (!mode) return link.refuse(id, { kind, reason: "malformed" });
     const handler = this.#handler(link, request, name);
     if (!handler) return;
-    const keyed = { name, key, mode, submission, digest: mode === "watch" ? undefined : digest(argument) };
-    const job = this.#keyed.get(name, key);
+    const keyed = { scope: scopeOf(link.user), name, key, mode, submission, digest: mode === "watch" ? undefined : digest(argument) };
+    const job = this.#keyed.get(keyed);
     switch (this.#keyed.decide(keyed)) {
       case "start": {
         if (this.#isDraining) return link.respond(id, { ...DRAINING, kind });
-        const limit = this.#keyed.exceededLimit(link.source);
+        // No later process could find the job, so repeating its key would run it again.
+        if (link.hasGeneratedId && ownerOf(link.user) === link.app) return link.refuse(id, { kind, reason: "forbidden", error: TRANSIENT_OWNER });
+        const limit = this.#keyed.exceededLimit(payerOf(link));
         if (limit) return link.refuse(id, { kind, reason: "limit-reached", limit });
         const run = new Run(request, link);
-        const started = this.#keyed.add(keyed, link.source, run);
+        const started = this.#keyed.add(keyed, payerOf(link), run);
         run.join(link, id, { isCreated: true });
         return void this.#work(run, handler, { ...request, payload: argument }, (state, outcome) => {
           const sealed = seal(outcome);
@@ -198,9 +206,9 @@ export class Handlers {
         return job.run.join(link, id, { isJoined: true, isCreated: submission === creator });
       }
       case "outcome":
-        return link.respond(id, { ...job.outcome, kind, isJoined: true, onacked: () => (job.isReported = true) });
+        return link.respond(id, { ...shownTo(link, job.outcome), kind, isJoined: true, onacked: () => (job.isReported = true) });
       case "retain-aborted":
-        this.#keyed.finish(this.#keyed.add(keyed, link.source), "aborted", seal(failure(ABORTED)));
+        this.#keyed.finish(this.#keyed.add(keyed, payerOf(link)), "aborted", seal(failure(ABORTED)));
         return link.respond(id, { ...failure(ABORTED), kind, isJoined: job !== undefined });
       case "key-in-use":
         return link.respond(id, { kind, isOk: false, whyNotOk: "key-in-use" });
@@ -211,14 +219,18 @@ export class Handlers {
     }
   }
 
-  /** A hub supplies the checkpoints that handlers trust, so by default an app that dialled this one cannot act as a hub. */
-  #isHub(link) {
-    return this.#hubs ? allows(this.#hubs, link.app) : link.via !== undefined || this.#napp.redials(link);
+  #refuseHub(link, { id, kind }) {
+    const name = JSON.stringify(subjectOf(link.user) === "*" ? "NAME" : link.user.name);
+    const text = `refusing ${JSON.stringify(link.app)} as a hub: if it is one, give the worker the option \`hubs: [${name}]\``;
+    link.refuse(id, { kind, reason: "forbidden", error: text });
+    if (performance.now() - this.#hubLoggedAt < HUB_LOG_INTERVAL) return;
+    this.#hubLoggedAt = performance.now();
+    console.warn(`nacp: ${text}`);
   }
 
   #startAttempt(link, request) {
     const { id, kind, target, payload } = request;
-    if (!this.#isHub(link)) return link.refuse(id, { kind, reason: "forbidden" });
+    if (!link.isHub) return this.#refuseHub(link, request);
     const [header, argument, checkpoint] = Array.isArray(payload) ? payload : [];
     const job = parsePayload(target, header);
     if (!job) return link.refuse(id, { kind, reason: "malformed" });
@@ -233,7 +245,7 @@ export class Handlers {
   }
 
   #lease(link, { id, kind, target, payload }) {
-    if (!this.#isHub(link)) return link.refuse(id, { kind, reason: "forbidden" });
+    if (!link.isHub) return this.#refuseHub(link, { id, kind });
     const lease = parsePayload(target, payload);
     if (!lease) return link.refuse(id, { kind, reason: "malformed" });
     link.respond(id, { kind, payload: { isAccepting: this.#isAccepting, canStop: true, attempts: this.#attempts.renew(link, lease) } });
@@ -251,16 +263,16 @@ export class Handlers {
   #locate(link, { id, kind, target, payload }) {
     const { name, keys } = parsePayload(target, payload) ?? {};
     if (!keys) return link.refuse(id, { kind, reason: "malformed" });
-    const isOffered = this.#tables.event.has(name);
-    const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get(name, key)?.state]) || "unknown");
-    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting && !this.#keyed.exceededLimit(link.source), jobs } });
+    const [isOffered, scope] = [this.#tables.event.has(name), scopeOf(link.user)];
+    const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get({ scope, name, key })?.state]) || "unknown");
+    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting && !this.#keyed.exceededLimit(payerOf(link)), jobs } });
   }
 
   /** Another worker has taken over the job. */
   #supersede(link, { id, kind, target, payload }) {
     const { name, key } = parsePayload(target, payload) ?? {};
     if (!key) return link.refuse(id, { kind, reason: "malformed" });
-    const job = this.#keyed.get(name, key);
+    const job = this.#keyed.get({ scope: scopeOf(link.user), name, key });
     if (job?.run && !job.run.hasOtherCallers(link)) {
       this.#keyed.supersede(job);
       job.run.receive("abort");
@@ -299,8 +311,7 @@ export class Handlers {
     } catch (error) {
       const { aborted, reason } = run.signal;
       stage = reason?.kind === "aborted" ? "aborted" : "failed";
-      answer(aborted ? "aborted" : "failed", failureOf(request, run.isOverdue ? DEADLINE_EXCEEDED : describe(error, run.signal)));
-      if (run.key && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
+      answer(aborted ? "aborted" : "failed", run.isOverdue ? failure(DEADLINE_EXCEEDED) : this.#fail(run, name, request, error));
     } finally {
       cancelLimit?.();
       free();
@@ -309,6 +320,20 @@ export class Handlers {
       this.#unfinished -= 1;
       this.#checkDrained();
     }
+  }
+
+  /** Reports what a handler has thrown, and returns the outcome. */
+  #fail(run, name, request, error) {
+    const outcome = failureOf(request, describe(error, run.signal));
+    const warning = { name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error };
+    if (!isInternal(error, run)) {
+      if (run.key && !run.signal.aborted) this.#napp.warn(warning);
+      return outcome;
+    }
+    const errorId = this.#napp.random(8);
+    const [payload, text] = [{ ...outcome.payload, errorId }, `internal error ${errorId}`];
+    this.#napp.warn({ ...warning, errorId }, `${text} in the handler ${JSON.stringify(name)}: ${JSON.stringify(payload.error)}`);
+    return { ...outcome, payload, withheld: { ...payload, error: text } };
   }
 }
 
@@ -320,23 +345,9 @@ function parseKeyed({ id, target, payload }) {
   return mark && { name: mark.name, mode: mark.mode, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
 }
 
-/**
- * Returns the payload for what a handler threw. Callers and hubs act on its `kind`, so that must be about this job: the kind of a failed
- * request is not, and only the job's own signal shows that it was aborted.
- */
-function describe(error, signal) {
-  const interruption = signal.reason?.kind;
-  try {
-    // By name, because the error may come from another copy of this package.
-    const isNested = error?.name === "RequestError";
-    const isOwnKind = !isNested && typeof error?.kind === "string" && error.kind !== "aborted";
-    // A message such as "the job was aborted" would be taken for this job's, too.
-    const isAboutRequest = isNested && !interruption && (error.kind !== undefined || error.reason !== "processor-failed");
-    const prefix = isAboutRequest ? "a request of the handler failed: " : "";
-    return { error: prefix + String(error?.message ?? error), kind: isOwnKind ? error.kind : interruption };
-  } catch {
-    return { error: "the handler threw a value that cannot be converted to a string", kind: interruption };
-  }
+/** Returns whose limits a link's keyed jobs count against. An owner has any number of links. */
+function payerOf(link) {
+  return link.user.role === "verified" ? scopeOf(link.user) : link.source;
 }
 
 /** Returns why a request does not fit the streams of its handler, if so (specification, rule 17.1.4). */

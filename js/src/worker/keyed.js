@@ -18,6 +18,7 @@ const MAX_SUBMISSIONS = 16;
 
 /**
  * @typedef {object} KeyedRequest
+ * @property {string} scope Whose key it is.
  * @property {string} name
  * @property {string} key
  * @property {Mode} mode
@@ -38,8 +39,10 @@ const MAX_SUBMISSIONS = 16;
  * @property {ReturnType<typeof setTimeout>} [timer]
  */
 
-/** @type {(name: string, key: string) => string} */
-const idOf = (name, key) => `${name.length}:${name}${key}`;
+/** @typedef {Pick<KeyedRequest, "scope" | "name" | "key">} JobKey */
+
+/** @type {(key: JobKey) => string} */
+const idOf = ({ scope, name, key }) => `${scope.length}:${scope}${name.length}:${name}${key}`;
 
 /**
  * The decision table of the specification.
@@ -99,12 +102,9 @@ export class KeyedJobs {
     return (this.#active.get(source) ?? 0) >= this.#limits.maxJobsPerCaller ? "maxJobsPerCaller" : undefined;
   }
 
-  /**
-   * @param {string} name
-   * @param {string} key
-   */
-  get(name, key) {
-    return this.#jobs.get(idOf(name, key));
+  /** @param {JobKey} key */
+  get(key) {
+    return this.#jobs.get(idOf(key));
   }
 
   /**
@@ -113,13 +113,13 @@ export class KeyedJobs {
    * @returns {Decision}
    */
   decide(request) {
-    const { name, key, mode, submission } = request;
-    const job = this.get(name, key);
+    const { mode, submission } = request;
+    const job = this.get(request);
     const decision = lookUp(job, request);
     // Behind a gateway, even the first request of a submission can arrive after a later one.
     if (decision === "start") {
       if (job?.submissions.has(submission)) return "outcome";
-      if (this.#discarded.has(`${submission}\n${idOf(name, key)}`)) return "expired";
+      if (this.#discarded.has(`${submission}\n${idOf(request)}`)) return "expired";
     }
     const attaches = mode !== "watch" && (decision === "join" || decision === "outcome");
     if (job && attaches && job.submissions.size < MAX_SUBMISSIONS) job.submissions.add(submission);
@@ -132,11 +132,12 @@ export class KeyedJobs {
    * @param {string} source
    * @param {KeyedJob["run"]} run
    */
-  add({ name, key, digest, submission }, source, run) {
-    const previous = this.get(name, key);
+  add(request, source, run) {
+    const { digest, submission } = request;
+    const previous = this.get(request);
     if (previous) this.#discard(previous);
     /** @type {KeyedJob} */
-    const job = { id: idOf(name, key), state: "active", source, submissions: new Set([submission]), isReported: false, digest, run };
+    const job = { id: idOf(request), state: "active", source, submissions: new Set([submission]), isReported: false, digest, run };
     this.#jobs.set(job.id, job);
     this.#active.set(source, (this.#active.get(source) ?? 0) + 1);
     return job;

@@ -2,10 +2,10 @@
 // Serves `NApp.jobs` and `NApp.steer` for the unfinished jobs of this app (specification, section 15.6).
 
 import { failure } from "../base/error.js";
-import { allows } from "../base/names.js";
 import { backgroundTimer } from "../base/timer.js";
+import { scopeOf } from "../link/user.js";
 
-/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../link/userlink.js").UserLink & { user: import("../link/user.js").User }} Link */
 /** @typedef {import("../jobs/run.js").Run} Run */
 
 /** Milliseconds that `NApp.steer` waits for the job to pause or end. */
@@ -17,14 +17,8 @@ const MAX_ENDED = 1024;
 export class Listing {
   /** @type {Map<Run, { id: string, name: string, slots: import("./slots.js").Slots, startedAt: number, stage?: string }>} Oldest first. */
   #jobs = new Map();
-  /** @type {Map<string, { caller: string, stage: string }>} By id, oldest first. */
+  /** @type {Map<string, Pick<Run, "caller" | "submitter"> & { stage: string }>} By id, oldest first. */
   #ended = new Map();
-  #operators;
-
-  /** @param {string[]} operators Apps that may see and control the jobs of other callers. */
-  constructor(operators) {
-    this.#operators = operators;
-  }
 
   /**
    * @param {Run} run
@@ -43,7 +37,7 @@ export class Listing {
     if (!entry) return;
     entry.stage = stage;
     this.#jobs.delete(run);
-    this.#ended.set(entry.id, { caller: run.caller, stage });
+    this.#ended.set(entry.id, { caller: run.caller, submitter: run.submitter, stage });
     const [oldest] = this.#ended.keys();
     if (this.#ended.size > MAX_ENDED) this.#ended.delete(oldest);
   }
@@ -55,10 +49,11 @@ export class Listing {
     return [...this.#jobs].flatMap(([run, { id, name, slots, startedAt }]) => {
       const place = slots.isWaiting(run) ? (queued.get(name) ?? 0) + 1 : undefined;
       if (place) queued.set(name, place);
-      if (!this.#allows(link, run)) return [];
+      if (!allows(link, run)) return [];
       const state = run.isPaused ? "paused" : place ? "waits" : "runs";
       const progress = run.latest?.size <= MAX_PROGRESS_BYTES ? run.latest.value : undefined;
-      return [{ id, name, key: run.key, from: run.caller, ageMs: Math.round(performance.now() - startedAt), state, place, progress }];
+      const owner = { ...(run.user && { user: run.user }), ...(run.key && !hasScope(link, run) && { isOfAnotherUser: true }) };
+      return [{ id, name, key: run.key, from: run.caller, ageMs: Math.round(performance.now() - startedAt), state, place, progress, ...owner }];
     });
   }
 
@@ -68,10 +63,10 @@ export class Listing {
    * @param {{ job: string, kind: string, reportsEnd?: boolean, input: unknown, size: number }} signal
    */
   async control(link, { job, kind, reportsEnd, input, size }) {
-    const [run, entry] = [...this.#jobs].find(([run, { id }]) => id === job && this.#allows(link, run)) ?? [];
+    const [run, entry] = [...this.#jobs].find(([run, { id }]) => id === job && allows(link, run)) ?? [];
     if (!run) {
       const ended = reportsEnd ? this.#ended.get(job) : undefined;
-      const isVisible = ended && (ended.caller === link.app || allows(this.#operators, link.app));
+      const isVisible = ended && (link.isOperator || (hasScope(link, ended) && (link.user.role === "verified" || ended.caller === link.app)));
       return isVisible ? { payload: { stage: ended.stage } } : failure({ error: "no such job is unfinished here", kind: "not-found" });
     }
     run.receive(kind, input, () => link.account.hold(size));
@@ -79,14 +74,26 @@ export class Listing {
     if (isImmediate || (await halts(run))) return { payload: reportsEnd && entry?.stage ? { stage: entry.stage } : null };
     return { isOk: false, whyNotOk: "not-yet", payload: { error: "the job has not reached a pause point yet; the signal stays in effect" } };
   }
+}
 
-  /**
-   * @param {Link} link
-   * @param {Run} run
-   */
-  #allows(link, run) {
-    return run.hasCaller(link) || allows(this.#operators, link.app);
-  }
+/**
+ * Returns whether a link's user may list and control a job (specification, rule 20.2.3).
+ * @param {Link} link
+ * @param {Run} run
+ */
+function allows(link, run) {
+  const { role } = link.user;
+  // Any stranger can take another's id.
+  const isOwn = hasScope(link, run) && (role === "verified" || (role === "local" && run.caller === link.app));
+  return isOwn || link.isOperator || run.hasCaller(link);
+}
+
+/**
+ * @param {Link} link
+ * @param {Pick<Run, "submitter">} job
+ */
+function hasScope({ user }, { submitter }) {
+  return scopeOf(user) === scopeOf(submitter);
 }
 
 /**
