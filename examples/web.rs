@@ -102,7 +102,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-pub(crate) fn router(app: &NApp, sessions: Sessions) -> Result<Router, nacp::axum::RouteError> {
+pub(crate) fn router(app: &NApp, sessions: Sessions) -> Result<Router, std::convert::Infallible> {
     let document = nacp::axum::openapi::<GreeterClient>("/api").to_string();
     let document = ([("content-type", "application/json")], document);
     Ok(Router::new()

@@ -3,6 +3,7 @@
 #[cfg(feature = "http")]
 mod http;
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Once};
@@ -22,17 +23,6 @@ use tokio::net::TcpStream;
 #[cfg(feature = "http")]
 pub use self::http::http;
 use crate::NApp;
-
-/// Why an app must not be served on a route.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum RouteError {
-    /// Any client could connect.
-    #[error(
-        "refusing to serve a route without authentication: set a policy, or call `admit_everybody`"
-    )]
-    NoPolicy,
-}
 
 /// Returns a route on which clients connect to the app by WebSocket, over HTTP/1.1 or, with axum's feature `http2`, over HTTP/2.
 ///
@@ -63,20 +53,22 @@ pub enum RouteError {
 /// | --- | --- |
 /// | 400 | is an invalid upgrade |
 /// | 403 | comes from a page of another site than its `Host` or `:authority`, and [`origins`](crate::Builder::origins) does not list that. A host on loopback also allows other ports there |
+/// | 403 | is not from this machine, and the app has no policy and does not [admit everybody](crate::Builder::admit_everybody) |
 /// | 426 | asks for no upgrade, or for another version of WebSocket than 13 |
 /// | 503 | arrives after the app has terminated |
 ///
-/// The check of the origin ignores its scheme, and does not prevent DNS rebinding. So an app that admits clients without a credential
-/// is open to every site that its users visit, unless a layer checks `Host`.
+/// A request is from this machine if its `ConnectInfo<SocketAddr>` and its `Host` are on loopback, and it has no header of a reverse
+/// proxy. That also stops DNS rebinding, which the check of the origin cannot. An app that admits everybody is open to every site
+/// that its users visit, even on loopback.
 ///
 /// The route keeps the app alive. Run [`NApp::drain`] beside axum's graceful shutdown, not after it: that waits for every other
 /// response first, and over HTTP/2 also for the WebSockets.
 ///
 /// # Errors
 ///
-/// Fails unless the app has a policy, or [admits everybody](crate::Builder::admit_everybody).
-pub fn route<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<MethodRouter<S>, RouteError> {
-    let route = Route::new(app)?;
+/// Never fails: every app can be served.
+pub fn route<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<MethodRouter<S>, Infallible> {
+    let route = Route::new(app);
     let methods = MethodFilter::GET.or(MethodFilter::CONNECT);
     Ok(on(methods, async move |request: Request| {
         route.respond(request)
@@ -112,26 +104,27 @@ struct Route {
 }
 
 impl Route {
-    fn new(app: &NApp) -> Result<Arc<Self>, RouteError> {
-        let options = app.driver().options();
-        let exposure = &options.exposure;
-        if options.policy.is_none() && !exposure.admits_everybody {
-            return Err(RouteError::NoPolicy);
-        }
-        Ok(Arc::new(Self {
-            port: exposure.sockets.shared_port(),
+    fn new(app: &NApp) -> Arc<Self> {
+        Arc::new(Self {
+            port: app.driver().options().exposure.sockets.shared_port(),
             app: app.clone(),
             warning: Once::new(),
-        }))
+        })
     }
 
-    /// Checks a request's origin, and logs a refusal.
+    /// Checks where a request comes from, and logs a refusal.
     fn check(
         &self,
         request: &Request,
         remote: Option<SocketAddr>,
     ) -> Result<Upgrade, TransportError> {
-        let checked = self.port.check(request);
+        let checked = self.port.check(request).and_then(|upgrade| {
+            let upgrade = upgrade.remote(remote);
+            if self.app.driver().options().is_local_only() {
+                upgrade.check_local()?;
+            }
+            Ok(upgrade)
+        });
         checked.inspect_err(|why| self.app.driver().report_refusal(remote, why))
     }
 
@@ -150,32 +143,25 @@ impl Route {
             return (StatusCode::SERVICE_UNAVAILABLE, "the app has terminated").into_response();
         }
         let (route, stream) = (Arc::clone(self), hyper::upgrade::on(&mut request));
-        driver.accept_upgraded(async move { route.finish(upgrade, stream, remote).await });
+        driver.accept_upgraded(async move { route.finish(upgrade, stream).await });
         response.map(|()| Body::empty())
     }
 
-    async fn finish(
-        &self,
-        upgrade: Upgrade,
-        stream: OnUpgrade,
-        remote: Option<SocketAddr>,
-    ) -> io::Result<Channel> {
+    async fn finish(&self, upgrade: Upgrade, stream: OnUpgrade) -> io::Result<Channel> {
         // With the socket itself, small messages need not wait for Nagle's algorithm, which axum leaves on.
-        let mut channel =
-            match downcast::<TokioIo<TcpStream>>(stream.await.map_err(io::Error::other)?) {
-                Ok(parts) if parts.read_buf.is_empty() => {
-                    upgrade.over_tcp(parts.io.into_inner()).await?
-                }
-                Ok(_) => {
-                    return Err(io::Error::other(
-                        "the client has sent data before the upgrade",
-                    ));
-                }
-                Err(other) => upgrade.over(TokioIo::new(other)),
-            };
-        if let Some(remote) = remote {
-            channel = channel.remote(remote.to_string());
-        } else if channel.peer_address().is_none() {
+        let channel = match downcast::<TokioIo<TcpStream>>(stream.await.map_err(io::Error::other)?)
+        {
+            Ok(parts) if parts.read_buf.is_empty() => {
+                upgrade.over_tcp(parts.io.into_inner()).await?
+            }
+            Ok(_) => {
+                return Err(io::Error::other(
+                    "the client has sent data before the upgrade",
+                ));
+            }
+            Err(other) => upgrade.over(TokioIo::new(other)),
+        };
+        if channel.peer_address().is_none() {
             self.warning.call_once(|| {
                 tracing::warn!("the clients' addresses are unknown, so guesses are not throttled: provide `ConnectInfo<SocketAddr>`");
             });

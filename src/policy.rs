@@ -66,7 +66,7 @@ impl NApp {
     ///
     /// # Errors
     ///
-    /// Fails if the keys are unusable, the certificate would be removed, or the app has a custom
+    /// Fails if the keys are unusable, the certificate would be removed or be another app's, or the app has a custom
     /// [`transport`](crate::Builder::transport). The previous configuration then stays in use.
     #[cfg(feature = "tls")]
     pub fn reload_tls(

@@ -29,6 +29,7 @@ mod units;
 // The sources that `proxies` includes import these from the root of their crate.
 #[expect(unreachable_pub, reason = "public in its own crate")]
 #[expect(rustdoc::broken_intra_doc_links, reason = "links into its own crate")]
+#[expect(dead_code, reason = "only a dial has some of these errors")]
 #[path = "../../nacp-net/src/error/proxy.rs"]
 mod error;
 #[expect(unreachable_pub, reason = "public in its own crate")]

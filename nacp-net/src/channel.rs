@@ -5,6 +5,7 @@ use nacp_transport_tcp::{Connection, Options};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::headers::HttpHeaders;
+use crate::locality::Elsewhere;
 use crate::url::without_query;
 use crate::validity::Validity;
 
@@ -97,7 +98,8 @@ impl Channel {
         self.is_private
     }
 
-    /// Returns whether the peer is known to be on this machine: on loopback, on a Unix socket or in memory.
+    /// Returns whether the peer is known to be on this machine: on loopback, on a Unix socket or in memory, and with no sign
+    /// of a proxy in its [`headers`](Self::headers).
     pub const fn is_local(&self) -> bool {
         self.is_local
     }
@@ -132,18 +134,22 @@ impl Channel {
         self
     }
 
-    /// Sets the HTTP request headers, which register policies see.
+    /// Sets the HTTP request headers, which register policies see. The peer is not [local](Self::is_local) if they have a reverse
+    /// proxy's header, such as `X-Forwarded-For`, or a `Host` that is not on loopback.
     #[must_use]
     pub fn headers(mut self, headers: HttpHeaders) -> Self {
+        self.is_local &= Elsewhere::by_headers(&headers).is_none();
         self.headers = headers;
         self
     }
 
     /// Sets the peer's address as `IP:port`, for policies, logs and the limits on each source, such as the throttle of wrong secrets.
-    /// A bare IP address counts too.
+    /// A bare IP address counts too. With one beyond loopback, the peer is not [local](Self::is_local).
     #[must_use]
     pub fn remote(mut self, address: impl Into<String>) -> Self {
-        self.remote = Some(address.into());
+        let address = address.into();
+        self.is_local &= Elsewhere::by_address(&address).is_none();
+        self.remote = Some(address);
         self
     }
 }

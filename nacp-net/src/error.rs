@@ -13,6 +13,7 @@ use thiserror::Error;
 pub use self::proxy::ProxyError;
 #[cfg(feature = "tls")]
 pub use self::tls::TlsError;
+use crate::target::TargetError;
 
 /// An error from dialling or listening.
 #[derive(Debug, Error)]
@@ -35,9 +36,14 @@ pub enum TransportError {
     /// A TLS configuration error, or an error from a custom transport.
     #[error(transparent)]
     Other(Box<dyn Error + Send + Sync>),
-    /// The target's HTTP headers would be sent unencrypted to another machine.
-    #[error("refusing to send the HTTP headers unencrypted: use `wss://` or `expose_http_headers`")]
+    /// The target's HTTP headers, or the query of its URL, would be sent unencrypted to another machine.
+    #[error(
+        "refusing to send the HTTP headers or the URL's query unencrypted: use `wss://` or `expose_http_headers`"
+    )]
     Exposed,
+    /// The target has an address that would be plain text by accident.
+    #[error(transparent)]
+    Target(#[from] TargetError),
     /// The HTTP proxy is unusable, or did not open a tunnel.
     #[cfg(feature = "ws")]
     #[error(transparent)]
@@ -48,12 +54,13 @@ impl TransportError {
     /// Returns whether retrying is futile until the configuration changes.
     pub fn is_permanent(&self) -> bool {
         match self {
-            Self::Address { .. } | Self::Exposed => true,
+            Self::Address { .. } | Self::Exposed | Self::Target(_) => true,
             Self::Connect(error) => matches!(error, ConnectError::PortZero),
             #[cfg(feature = "ws")]
             Self::Proxy(error) => matches!(
                 error,
                 ProxyError::Invalid { .. }
+                    | ProxyError::Exposed { .. }
                     | ProxyError::Refused {
                         status: 401 | 407,
                         ..
@@ -108,7 +115,7 @@ impl TransportError {
         match self {
             Self::Io(error) => error.get_ref()?.downcast_ref(),
             Self::Other(error) => error.downcast_ref(),
-            Self::Address { .. } | Self::Connect(_) | Self::Exposed => None,
+            Self::Address { .. } | Self::Connect(_) | Self::Exposed | Self::Target(_) => None,
             #[cfg(feature = "ws")]
             Self::Proxy(_) => None,
         }

@@ -25,6 +25,7 @@ pub(crate) trait Handshake: fmt::Debug + Send + Sync + 'static {
         &self,
         connection: Connection,
         from: &mut Option<SocketAddr>,
+        is_local_only: bool,
     ) -> io::Result<Channel>;
 
     /// Returns the address at which clients reach a listener bound to `addr`.
@@ -48,6 +49,7 @@ pub(crate) struct HandshakeListener {
     paused_until: Option<Instant>,
     patience: Patience,
     refused: OnRefused,
+    is_local_only: bool,
 }
 
 impl HandshakeListener {
@@ -83,6 +85,7 @@ impl HandshakeListener {
             paused_until: None,
             patience: Patience::default(),
             refused: OnRefused::default(),
+            is_local_only: false,
         }
     }
 
@@ -102,6 +105,7 @@ impl HandshakeListener {
             Arc::clone(&self.handshake),
             self.timeout,
             self.refused.clone(),
+            self.is_local_only,
         );
         let task = self.handshakes.spawn(future);
         if let Some(from) = from {
@@ -132,9 +136,11 @@ async fn run(
     handshake: Arc<dyn Handshake>,
     limit: Duration,
     refused: OnRefused,
+    is_local_only: bool,
 ) -> Option<Channel> {
     let mut from = connection.peer_addr();
-    let result = timeout(limit, handshake.perform(connection, &mut from)).await;
+    let performing = handshake.perform(connection, &mut from, is_local_only);
+    let result = timeout(limit, performing).await;
     match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(channel) => Some(channel),
         Err(error) => {
@@ -186,6 +192,10 @@ impl Listener for HandshakeListener {
         self.refused = listener;
     }
 
+    fn serve_only_local(&mut self) {
+        self.is_local_only = true;
+    }
+
     fn local_address(&self) -> String {
         self.handshake.address(self.listener.local_addr().into())
     }
@@ -215,6 +225,7 @@ mod tests {
             &self,
             it: Connection,
             from: &mut Option<SocketAddr>,
+            _: bool,
         ) -> io::Result<Channel> {
             if self.silent.contains(&from.unwrap()) {
                 std::future::pending::<()>().await;

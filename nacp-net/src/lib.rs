@@ -10,6 +10,7 @@ mod handshake;
 mod headers;
 #[cfg(feature = "ws")]
 mod ip_range;
+mod locality;
 mod memory;
 #[cfg(feature = "ws")]
 mod proxy;

@@ -17,6 +17,7 @@ use crate::url::{Scheme, SocketUrl};
 ///
 /// It is parsed from `[http://][USER:PASSWORD@]HOST[:PORT]`, or from `env` for [`from_env`](Self::from_env). The default port
 /// is 80. Credentials are percent-decoded and sent with Basic authentication. Neither `Debug` nor an error shows them.
+/// They are not encrypted, so they go beyond loopback only with [`Target::expose_http_headers`](crate::Target::expose_http_headers).
 ///
 /// ```
 /// let sockets = nacp_net::Sockets::default().proxy("http://proxy.example:3128".parse()?);

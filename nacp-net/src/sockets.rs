@@ -11,7 +11,7 @@ use crate::ip_range::IpRange;
 #[cfg(feature = "ws")]
 use crate::proxy::Proxy;
 use crate::stages::Stages;
-use crate::target::Target;
+use crate::target::{Target, check_encryption};
 use crate::tcp;
 #[cfg(feature = "tls")]
 use crate::tls::{Encryption, Tls};
@@ -61,10 +61,19 @@ impl Sockets {
         self
     }
 
-    /// Sets the certificate and the trusted CAs for `tls://` and `wss://`.
+    /// Sets the certificate and the trusted CAs for `tls://` and `wss://`. With either, an address on another machine is dialled in
+    /// plain text only if it has a scheme, such as `tcp://`.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.encryption = Encryption::new(tls);
+        self
+    }
+
+    /// Names the app that presents the certificate of [`tls`](Self::tls), so that no reload replaces it with another app's.
+    /// `nacp::Builder` does this, except for a custom transport.
+    #[cfg(feature = "tls")]
+    pub fn certified_as(self, app: nacp_proto::AppId) -> Self {
+        self.encryption.set_app(app);
         self
     }
 
@@ -73,7 +82,8 @@ impl Sockets {
     ///
     /// # Errors
     ///
-    /// Fails if the files are unusable or the certificate would be removed. The previous configuration then stays in use.
+    /// Fails if the files are unusable, or the certificate would be removed or be [another app's](Self::certified_as). The previous
+    /// configuration then stays in use.
     #[cfg(feature = "tls")]
     pub fn reload_tls(&self, tls: Tls) -> Result<(), crate::error::TlsError> {
         self.encryption.replace(tls)
@@ -117,6 +127,15 @@ impl Sockets {
         }
     }
 
+    /// Refuses a connection that is plain text only because its address lacks a scheme.
+    #[cfg(feature = "tls")]
+    fn check_plain(&self, address: &str, channel: &Channel) -> Result<(), TransportError> {
+        if self.encryption.has_keys() && Scheme::split(address).is_none() && !channel.is_private() {
+            return Err(crate::target::TargetError::UnusedKeys(address.to_owned()).into());
+        }
+        Ok(())
+    }
+
     #[cfg(feature = "ws")]
     fn web(&self, url: &SocketUrl) -> WebEndpoint {
         WebEndpoint {
@@ -134,10 +153,16 @@ impl Sockets {
 impl Transport for Sockets {
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError> {
         consume_budget().await;
+        check_encryption(target.addresses())?;
         let url: SocketUrl = target.address().parse()?;
         let tcp = &self.tcp;
         match (url.scheme(), url.host()) {
-            (Scheme::Tcp, Some(host)) => Ok(tcp.connect(host, stages).await?.into()),
+            (Scheme::Tcp, Some(host)) => {
+                let channel = tcp.connect(host, stages).await?.into();
+                #[cfg(feature = "tls")]
+                self.check_plain(target.address(), &channel)?;
+                Ok(channel)
+            }
             #[cfg(unix)]
             (Scheme::Unix, _) => unix::dial(url.path(), &tcp.options).await,
             #[cfg(feature = "tls")]
@@ -201,4 +226,28 @@ fn unavailable(scheme: Scheme) -> TransportError {
     };
     let message = format!("`{}` requires {requirement}", scheme.prefix());
     io::Error::new(io::ErrorKind::Unsupported, message).into()
+}
+
+#[cfg(test)]
+#[cfg(feature = "tls")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn with_keys_a_readable_connection_needs_a_scheme() {
+        let readable = || Channel::from_io(tokio::io::duplex(1).0, &Options::default());
+        let refusal = |tls: Tls, address, channel| {
+            let checked = Sockets::default().tls(tls).check_plain(address, &channel);
+            checked.err().map(|error| error.to_string())
+        };
+        for tls in [Tls::new().authorities("ca"), Tls::new().identity("c", "k")] {
+            assert_eq!(
+                refusal(tls.clone(), "h:1", readable()).unwrap(),
+                "`h:1` would not be encrypted, although TLS keys are set: prefix it with tls:// or tcp://"
+            );
+            assert_eq!(refusal(tls.clone(), "tcp://h:1", readable()), None);
+            assert_eq!(refusal(tls, "h:1", readable().private()), None);
+        }
+        assert_eq!(refusal(Tls::new(), "h:1", readable()), None);
+    }
 }

@@ -42,7 +42,7 @@ pub struct Target {
     pub(crate) exposes_http_headers: bool,
 }
 
-/// An error from parsing a [`Target`].
+/// Why a [`Target`] is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TargetError {
@@ -60,6 +60,11 @@ pub enum TargetError {
         "`{0}` would not be encrypted, unlike the other addresses: prefix it with tls:// or tcp://"
     )]
     Unencrypted(String),
+    /// This address has no scheme and leads to another machine, and the app has a certificate or a CA.
+    #[error(
+        "`{0}` would not be encrypted, although TLS keys are set: prefix it with tls:// or tcp://"
+    )]
+    UnusedKeys(String),
 }
 
 impl Target {
@@ -78,7 +83,7 @@ impl Target {
         }
     }
 
-    /// Adds a fallback address.
+    /// Adds a fallback address. Beside an encrypted address, a plain one must start with `tcp://`, or no address is dialled.
     #[must_use]
     pub fn or(mut self, address: impl Into<String>) -> Self {
         self.addresses.push(address.into());
@@ -112,7 +117,8 @@ impl Target {
         }
     }
 
-    /// Allows sending the HTTP headers unencrypted to another machine. `nacp::Builder::expose_auth` does this for every target.
+    /// Allows sending the HTTP headers, the URL's query and a proxy's password unencrypted to another machine.
+    /// `nacp::Builder::expose_auth` does this for every target.
     #[must_use]
     pub const fn expose_http_headers(mut self) -> Self {
         self.exposes_http_headers = true;
@@ -216,7 +222,7 @@ fn split_addresses(scheme: Option<Scheme>, list: &str) -> Result<Vec<String>, Ta
 }
 
 /// Refuses an address that would be plain TCP by default, beside one that is meant to be encrypted.
-fn check_encryption(addresses: &[String]) -> Result<(), TargetError> {
+pub(crate) fn check_encryption(addresses: &[String]) -> Result<(), TargetError> {
     let is_encrypted = |address: &String| match Scheme::split(address) {
         Some((scheme, _)) => matches!(scheme, Scheme::Tls | Scheme::Wss),
         None => suggests_encryption(address),

@@ -20,7 +20,7 @@ use crate::error::TlsError;
 
 /// An app's certificate, private key and trusted certificate authorities (CAs), all in PEM format, in files or in memory. New
 /// connections check the files for changes, at most once a second, so a renewal needs no restart. If changed files are
-/// unusable, a warning is logged and the previous ones stay in use.
+/// unusable or another app's, a warning is logged and the previous ones stay in use.
 ///
 /// `nacp-cli keys` creates a CA and a certificate for each app:
 ///
@@ -92,6 +92,10 @@ impl Tls {
     pub fn authorities_pem(mut self, pem: impl AsRef<[u8]>) -> Self {
         self.authorities = Some(Pem::Memory("the CAs in memory", pem.as_ref().into()));
         self
+    }
+
+    const fn has_keys(&self) -> bool {
+        self.identity.is_some() || self.authorities.is_some()
     }
 
     /// Checks that `app` can use this configuration. Blocks while it reads the files.

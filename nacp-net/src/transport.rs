@@ -58,6 +58,11 @@ pub trait Listener: fmt::Debug + Send + Sync + 'static {
     /// Sets the callback for connections that the listener itself refuses, as in a failed TLS handshake. It is called once,
     /// before the first [`accept`](Self::accept). The default implementation does nothing.
     fn on_refused(&mut self, _listener: OnRefused) {}
+
+    /// Asks the listener to refuse clients that are not [on this machine](Channel::is_local), such as those of a reverse proxy. An app
+    /// without a policy calls it before the first [`accept`](Self::accept), unless it admits everybody. The default
+    /// implementation does nothing, and the app then takes such a client for a stranger.
+    fn serve_only_local(&mut self) {}
 }
 
 /// A callback for connections that a [`Listener`] refuses before any NACP message is exchanged.

@@ -23,6 +23,7 @@ use crate::error::TransportError;
 use crate::handshake::{Handshake, HandshakeListener};
 use crate::headers::HttpHeaders;
 use crate::ip_range::IpRange;
+use crate::locality::Elsewhere;
 use crate::proxy::Proxy;
 use crate::transport::Listener;
 use crate::url::SocketUrl;
@@ -51,67 +52,71 @@ impl WebEndpoint {
         HandshakeListener::bind(host, options, self).await
     }
 
-    async fn upgrade(
-        &self,
-        connection: Connection,
-        headers: &mut HttpHeaders,
-    ) -> io::Result<Channel> {
-        let mut proof = Proof::default();
+    async fn upgrade(&self, connection: Connection, seen: &mut Seen) -> io::Result<Channel> {
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
             let mut validity = crate::validity::Validity::default();
             let connecting = connection.layer(async |stream| {
                 let (stream, presented) = encryption.accept(stream).await?;
-                (proof, validity) = presented;
-                self.accept(stream, &mut proof, headers).await
+                (seen.proof, validity) = presented;
+                self.accept(stream, seen).await
             });
             let connection = connecting.await?;
-            return Ok(Channel::from(connection)
-                .private()
-                .proof(proof)
-                .validity(validity));
+            return Ok(Channel::from(connection).private().validity(validity));
         }
-        let connection =
-            connection.layer(async |stream| self.accept(stream, &mut proof, headers).await);
-        Ok(Channel::from(connection.await?).proof(proof))
+        let connection = connection.layer(async |stream| self.accept(stream, seen).await);
+        Ok(connection.await?.into())
     }
 
-    async fn accept<S>(
-        &self,
-        stream: S,
-        proof: &mut Proof,
-        headers: &mut HttpHeaders,
-    ) -> io::Result<CloseOnDrop<S>>
+    async fn accept<S>(&self, stream: S, seen: &mut Seen) -> io::Result<CloseOnDrop<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let accepted = WebSocket::accept(stream, |request| {
-            *headers = request.headers().iter().collect();
-            self.decide(request, proof)
+        let mut refusal = None;
+        let accepted = WebSocket::accept_or_explain(stream, |request| {
+            seen.record(request);
+            if !self.serves(request.uri().path()) {
+                return Err((StatusCode::NOT_FOUND, String::new()));
+            }
+            let forbid = |why: io::Error| (StatusCode::FORBIDDEN, refusal.insert(why).to_string());
+            self.check(seen).map_err(forbid)
         });
-        accepted
-            .await
-            .map(CloseOnDrop)
-            .map_err(|error| match (&error, &proof.origin) {
-                // Reported like every refusal, so that the listener's owner can limit the log rate.
-                (UpgradeError::Refused { .. }, Some(origin)) => foreign_origin(origin),
-                _ => into_io(error),
-            })
+        let accepted = accepted.await.map(CloseOnDrop);
+        // Reported like every refusal, so that the listener's owner can limit the log rate.
+        accepted.map_err(|error| refusal.unwrap_or_else(|| into_io(error)))
     }
 
-    /// Checks the request's path and origin, and records them in `proof`.
-    fn decide(&self, request: &Request<()>, proof: &mut Proof) -> Result<(), StatusCode> {
-        let uri = request.uri();
-        let path = self.url.path().trim_end_matches('/');
-        if !path.is_empty() && path != uri.path().trim_end_matches('/') {
-            return Err(StatusCode::NOT_FOUND);
+    fn serves(&self, path: &str) -> bool {
+        let own = self.url.path().trim_end_matches('/');
+        own.is_empty() || own == path.trim_end_matches('/')
+    }
+
+    fn check(&self, seen: &Seen) -> io::Result<()> {
+        if let Some(origin) = &seen.proof.origin
+            && !self.origins.allows(origin)
+        {
+            return Err(foreign_origin(origin));
         }
-        let Proof { origin, path, .. } = read_proof(request);
-        (proof.origin, proof.path) = (origin, path);
-        match &proof.origin {
-            Some(origin) if !self.origins.allows(origin) => Err(StatusCode::FORBIDDEN),
+        match Elsewhere::by_headers(&seen.headers) {
+            Some(elsewhere) if seen.is_local_only => Err(elsewhere.refusal()),
             _ => Ok(()),
         }
+    }
+}
+
+/// What a handshake has shown of its client, even if it fails, and whether that must be on this machine.
+#[derive(Default)]
+struct Seen {
+    proof: Proof,
+    headers: HttpHeaders,
+    is_local_only: bool,
+}
+
+impl Seen {
+    fn record(&mut self, request: &Request<()>) {
+        self.headers = request.headers().iter().collect();
+        let Proof { origin, path, .. } = read_proof(request);
+        (self.proof.origin, self.proof.path) = (origin, path);
     }
 }
 
@@ -121,14 +126,22 @@ impl Handshake for WebEndpoint {
         &self,
         connection: Connection,
         from: &mut Option<SocketAddr>,
+        is_local_only: bool,
     ) -> io::Result<Channel> {
-        let mut headers = HttpHeaders::default();
-        let upgraded = self.upgrade(connection, &mut headers).await;
+        let mut seen = Seen {
+            is_local_only,
+            ..Seen::default()
+        };
+        let upgraded = self.upgrade(connection, &mut seen).await;
+        let Seen { proof, headers, .. } = seen;
         let client = from.and_then(|peer| {
             proxies::client(&self.trusted_proxies, peer, headers.get("x-forwarded-for")?)
         });
         *from = client.or(*from);
-        Ok(upgraded?.headers(headers).forwarded_for(client))
+        Ok(upgraded?
+            .proof(proof)
+            .headers(headers)
+            .forwarded_for(client))
     }
 
     fn address(&self, addr: Address) -> String {
@@ -151,8 +164,6 @@ impl Channel {
     fn forwarded_for(mut self, client: Option<SocketAddr>) -> Self {
         if let Some(client) = client {
             self.remote = Some(client.to_string());
-            // It is the proxy that is on loopback, not the client.
-            self.is_local = false;
         }
         self
     }

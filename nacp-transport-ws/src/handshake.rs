@@ -1,7 +1,7 @@
 use std::io;
 
-use http::header::{HOST, SEC_WEBSOCKET_VERSION};
-use http::{Method, Request, Response, StatusCode, Version};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, SEC_WEBSOCKET_VERSION};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, join, sink};
 use tokio_tungstenite::tungstenite::Error;
@@ -122,13 +122,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
     ///
     /// Dropping the future drops the stream.
     pub async fn accept(
-        mut io: S,
+        io: S,
         decide: impl FnOnce(&Request<()>) -> Result<(), StatusCode> + Unpin,
+    ) -> Result<Self, UpgradeError> {
+        let unexplained = |status| (status, String::new());
+        Self::accept_or_explain(io, |request| decide(request).map_err(unexplained)).await
+    }
+
+    /// As [`accept`](Self::accept), with a text for the body of a refusal.
+    #[doc(hidden)]
+    pub async fn accept_or_explain(
+        mut io: S,
+        decide: impl FnOnce(&Request<()>) -> Result<(), (StatusCode, String)> + Unpin,
     ) -> Result<Self, UpgradeError> {
         let decide = |request: &Request<()>, response: Response<()>| match decide(request) {
             Ok(()) => Ok(response),
-            Err(status) => {
+            Err((status, why)) => {
                 let mut refusal = Response::new(None);
+                let headers = refusal.headers_mut();
+                headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+                headers.insert(CONTENT_LENGTH, why.len().into());
+                *refusal.body_mut() = Some(why);
                 *refusal.status_mut() = status;
                 Err(refusal)
             }

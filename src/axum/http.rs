@@ -3,6 +3,7 @@
 mod request;
 mod response;
 
+use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use futures_util::TryStreamExt as _;
 use nacp_jobs::http::{Plan, Problem};
 use nacp_runtime::Visit;
 
-use super::{Route, RouteError, remote_of, restore_uri};
+use super::{Route, remote_of, restore_uri};
 use crate::NApp;
 use request::Head;
 
@@ -46,13 +47,13 @@ use request::Head;
 /// [`max_message_bytes`](crate::Builder::max_message_bytes), and a client may stall for [`ack_timeout`](crate::Builder::ack_timeout).
 ///
 /// Without `ConnectInfo<SocketAddr>`, the router logs one warning, and all clients share the address `0.0.0.0`. One that guesses
-/// credentials then delays the others.
+/// credentials then delays the others. An app that serves only this machine then refuses every request.
 ///
 /// # Errors
 ///
-/// Fails wherever [`route`](super::route) does.
-pub fn http<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<Router<S>, RouteError> {
-    let route = Route::new(app)?;
+/// Never fails: every app can be served.
+pub fn http<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<Router<S>, Infallible> {
+    let route = Route::new(app);
     let handler = async move |mut request: Request| {
         let mut body = std::mem::take(request.body_mut()).into_data_stream();
         // Such a client waits for a permission to send the body, which reading it would give.
@@ -87,7 +88,7 @@ async fn serve(
         });
         SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))
     });
-    let describe = |link| checked.without_upgrade(link).remote(remote.to_string());
+    let describe = |link| checked.remote(Some(remote)).without_upgrade(link);
     let mut visit = route.app.driver().visit(describe).await?;
 
     let reply = match visit.plan(head.name, head.verb) {

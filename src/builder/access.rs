@@ -107,7 +107,7 @@ impl Builder {
         self
     }
 
-    /// Allows sending credentials and HTTP headers over unencrypted connections to other machines.
+    /// Allows sending credentials, HTTP headers, a URL's query and a proxy's password unencrypted to other machines.
     /// By default, [`connect`](crate::NApp::connect) fails instead.
     pub const fn expose_auth(mut self) -> Self {
         self.options.exposes_auth = true;

@@ -168,6 +168,8 @@ fn complete(
         config = config.admittance(Admittance::Strangers);
     }
     let sockets = std::mem::take(&mut exposure.sockets).unix_world_accessible(has_policy);
+    #[cfg(feature = "tls")]
+    let sockets = sockets.certified_as(config.app_id().clone());
     exposure.sockets = sockets.options(|it| following(it, &config, max_message_bytes));
     if !exposure.has_custom_transport {
         options.transport = Arc::new(exposure.sockets.clone());
@@ -179,11 +181,8 @@ fn check_listeners(
     options: &nacp_runtime::Options,
     listeners: &[Box<dyn Listener>],
 ) -> Result<(), StartError> {
-    let exposure = &options.exposure;
     match beyond_loopback(listeners) {
-        Some(address) if options.policy.is_none() && !exposure.admits_everybody => {
-            Err(StartError::Open { address })
-        }
+        Some(address) if options.is_local_only() => Err(StartError::Open { address }),
         _ => Ok(()),
     }
 }

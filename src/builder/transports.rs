@@ -20,7 +20,8 @@ impl Builder {
         self.with_sockets(|sockets| sockets.options(set))
     }
 
-    /// Sets the TLS identity and trust roots for `tls://` and `wss://` addresses.
+    /// Sets the TLS identity and trust roots for `tls://` and `wss://` addresses. With either, the app dials another machine in
+    /// plain text only if the address has a scheme, such as `tcp://`.
     #[cfg(feature = "tls")]
     pub fn tls(self, tls: crate::connection::Tls) -> Self {
         self.with_sockets(|sockets| sockets.tls(tls))

@@ -16,6 +16,15 @@ pub enum ProxyError {
         /// What is wrong with it.
         why: &'static str,
     },
+    /// The proxy is on another machine, and its credentials would be sent there unencrypted.
+    #[error(
+        "refusing to send the password of the proxy {proxy} unencrypted: allow that with `expose_auth`"
+    )]
+    #[non_exhaustive]
+    Exposed {
+        /// The proxy's address.
+        proxy: Address,
+    },
     /// The proxy could not be reached, or did not respond in HTTP.
     #[error("the proxy {proxy} failed: {error}")]
     #[non_exhaustive]

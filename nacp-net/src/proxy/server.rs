@@ -22,7 +22,7 @@ pub(crate) struct Server {
 
 impl Server {
     /// An error quotes no part of the URL, because any part of an invalid one may be the password.
-    pub(super) fn parse(url: &str, variable: Option<&'static str>) -> Result<Self, ProxyError> {
+    pub(crate) fn parse(url: &str, variable: Option<&'static str>) -> Result<Self, ProxyError> {
         let invalid = |why| ProxyError::Invalid { variable, why };
         let url = url.trim();
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
@@ -47,6 +47,10 @@ impl Server {
         })
     }
 
+    pub(crate) const fn has_credentials(&self) -> bool {
+        self.credentials.is_some()
+    }
+
     /// Turns a connection to this proxy into a tunnel to `host`.
     pub(crate) async fn tunnel(
         &self,
@@ -67,7 +71,7 @@ impl Server {
             status => Err(ProxyError::Refused {
                 proxy: self.address.clone(),
                 status,
-                has_credentials: self.credentials.is_some(),
+                has_credentials: self.has_credentials(),
             }),
         }
     }

@@ -32,6 +32,15 @@ impl Encryption {
         self.0.replace(tls)
     }
 
+    pub(crate) fn set_app(&self, app: AppId) {
+        self.0.set_app(app);
+    }
+
+    /// Returns whether a certificate or a CA has been set.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.0.has_keys()
+    }
+
     pub(crate) async fn dial(
         &self,
         host: &Address,
@@ -107,6 +116,7 @@ impl Handshake for Encryption {
         &self,
         connection: Connection,
         _: &mut Option<SocketAddr>,
+        _: bool,
     ) -> io::Result<Channel> {
         let (mut proof, mut validity) = (Proof::default(), Validity::default());
         let connection = connection.layer(async |stream| {

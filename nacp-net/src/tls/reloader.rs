@@ -1,7 +1,9 @@
 use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use nacp_proto::AppId;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tracing::dispatcher;
@@ -21,11 +23,15 @@ pub(super) struct Reloader {
     files: Mutex<Files>,
     /// The keys in use and the time of the last check. Never held during I/O.
     current: Mutex<Option<(Arc<Keys>, Instant)>>,
+    /// Outside `files`, because each dial reads it.
+    has_keys: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 struct Files {
     tls: Tls,
+    /// The app that presents the certificate.
+    app: Option<AppId>,
     loaded: Versions,
     logged_error: Option<String>,
 }
@@ -36,12 +42,21 @@ type Versions = Vec<Option<(SystemTime, u64)>>;
 impl Reloader {
     pub(super) fn new(tls: Tls) -> Self {
         Self {
+            has_keys: tls.has_keys().into(),
             files: Mutex::new(Files {
                 tls,
                 ..Files::default()
             }),
             current: Mutex::default(),
         }
+    }
+
+    pub(super) fn set_app(&self, app: AppId) {
+        lock(&self.files).app = Some(app);
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        self.has_keys.load(Relaxed)
     }
 
     pub(super) async fn keys(self: &Arc<Self>) -> Result<Arc<Keys>, TlsError> {
@@ -69,9 +84,13 @@ impl Reloader {
         }
         let mut replacement = Files {
             tls,
+            app: files.app.clone(),
             ..Files::default()
         };
-        let keys = replacement.load()?;
+        // An app that only dials has not read its files before its first connection.
+        let unread = || Keys::load(&files.tls).ok().map(Arc::new);
+        let keys = replacement.load(self.loaded().or_else(unread).as_deref())?;
+        self.has_keys.store(replacement.tls.has_keys(), Relaxed);
         *files = replacement;
         *lock(&self.current) = Some((keys, Instant::now()));
         Ok(())
@@ -81,8 +100,8 @@ impl Reloader {
         let mut files = lock(&self.files);
         let current = lock(&self.current).clone();
         let keys = match current {
-            Some((keys, _)) => files.reload().unwrap_or(keys),
-            None => files.load()?,
+            Some((keys, _)) => files.reload(&keys).unwrap_or(keys),
+            None => files.load(None)?,
         };
         *lock(&self.current) = Some((Arc::clone(&keys), Instant::now()));
         Ok(keys)
@@ -90,9 +109,15 @@ impl Reloader {
 }
 
 impl Files {
-    fn load(&mut self) -> Result<Arc<Keys>, TlsError> {
+    fn load(&mut self, previous: Option<&Keys>) -> Result<Arc<Keys>, TlsError> {
         let versions = self.versions();
         let keys = Keys::load(&self.tls)?;
+        // An app may present a name that its peers' own policy maps to it, and must be able to renew that certificate too.
+        if let Some((app, previous)) = self.app.as_ref().zip(previous)
+            && previous.check_name(app).is_ok()
+        {
+            keys.check_name(app)?;
+        }
         if let Err(error) = keys.check_validity() {
             tracing::warn!(%error, "peers will reject this certificate");
         }
@@ -101,11 +126,11 @@ impl Files {
     }
 
     /// Returns new keys if the files have changed and are usable. A renewal may have replaced only one of them so far.
-    fn reload(&mut self) -> Option<Arc<Keys>> {
+    fn reload(&mut self, previous: &Keys) -> Option<Arc<Keys>> {
         if self.versions() == self.loaded {
             return None;
         }
-        let reloaded = self.load().map_err(|error| error.to_string());
+        let reloaded = self.load(Some(previous)).map_err(|error| error.to_string());
         match &reloaded {
             Ok(_) => tracing::info!("reloaded the TLS certificates"),
             Err(error) if self.logged_error.as_ref() == Some(error) => {}

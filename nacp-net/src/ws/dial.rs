@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{CloseOnDrop, WebEndpoint, into_io};
 use crate::channel::{Channel, is_loopback};
-use crate::error::TransportError;
+use crate::error::{ProxyError, TransportError};
 use crate::proxy::{Proxy, Server, add_hint, unused_hint};
 use crate::stages::{ConnectStage, Stages};
 use crate::target::Target;
@@ -39,7 +39,9 @@ impl WebEndpoint {
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
             let encrypt = encryption.client(host, target.app()).await?;
-            let layered = route.connect().await?.layer(async |stream| {
+            let connection = route.connect().await?;
+            route.check_password(&connection, target)?;
+            let layered = connection.layer(async |stream| {
                 self.connect(encrypt(route.tunnel(stream).await?).await?, target)
                     .await
             });
@@ -47,6 +49,7 @@ impl WebEndpoint {
         }
         let connection = route.connect().await?;
         route.check_privacy(&connection, target)?;
+        route.check_password(&connection, target)?;
         let layered = connection
             .layer(async |stream| self.connect(route.tunnel(stream).await?, target).await);
         route.channel(layered.await)
@@ -138,11 +141,23 @@ impl HostPath<'_> {
         connection: &Connection,
         target: &Target,
     ) -> Result<(), TransportError> {
-        let needs_privacy = !target.http_headers.is_empty() && !target.exposes_http_headers;
-        if needs_privacy && !self.is_local(connection) {
+        // No name tells a token from another parameter, so a query counts like any header.
+        let has_secrets = !target.http_headers.is_empty() || target.address().contains('?');
+        if has_secrets && !target.exposes_http_headers && !self.is_local(connection) {
             return Err(TransportError::Exposed);
         }
         Ok(())
+    }
+
+    /// A proxy's password precedes the tunnel, so even `wss://` does not encrypt it.
+    fn check_password(&self, connection: &Connection, target: &Target) -> Result<(), ProxyError> {
+        let is_allowed = target.exposes_http_headers || is_loopback(connection);
+        match &self.proxy {
+            Some(proxy) if proxy.has_credentials() && !is_allowed => Err(ProxyError::Exposed {
+                proxy: proxy.address.clone(),
+            }),
+            _ => Ok(()),
+        }
     }
 
     fn channel(&self, layered: io::Result<Connection>) -> Result<Channel, TransportError> {
@@ -171,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_cross_a_readable_connection_only_if_that_is_allowed() {
+    fn headers_and_a_query_cross_a_readable_connection_only_if_that_is_allowed() {
         let route = HostPath {
             host: &"localhost:80".parse().unwrap(),
             proxy: None,
@@ -183,10 +198,37 @@ mod tests {
         let headers = RequestHeaders::new().with("X-Key", "sesame").unwrap();
         let plain = Target::at("ws://localhost");
         let secret = plain.clone().http_headers(headers);
-        let targets = [secret.clone(), secret.expose_http_headers(), plain];
+        let is_sent = |target| route.check_privacy(&connection, &target).is_ok();
+        for secret in [secret, Target::at("ws://localhost/?token=sesame")] {
+            let targets = [secret.clone(), secret.expose_http_headers()];
+            assert_eq!(targets.map(is_sent), [false, true]);
+        }
+        assert!(is_sent(plain));
+    }
+
+    #[test]
+    fn the_password_of_a_proxy_crosses_a_readable_connection_only_if_that_is_allowed() {
+        let connection = Connection::from_io(duplex(1).0, &Options::default());
+        let refusal = |proxy, target: &Target| {
+            let route = HostPath {
+                host: &"localhost:443".parse().unwrap(),
+                proxy: Some(Server::parse(proxy, None).unwrap()),
+                unused_variable: None,
+                tcp: &Dialler::default(),
+                stages: &Stages::default(),
+            };
+            let checked = route.check_password(&connection, target);
+            checked.err().map(|error| error.to_string())
+        };
+        let target = Target::at("wss://localhost");
         assert_eq!(
-            targets.map(|target| route.check_privacy(&connection, &target).is_ok()),
-            [false, true, true]
+            refusal("u:sesame@p:3128", &target).unwrap(),
+            "refusing to send the password of the proxy p:3128 unencrypted: allow that with `expose_auth`"
+        );
+        assert_eq!(refusal("p:3128", &target), None);
+        assert_eq!(
+            refusal("u:sesame@p:3128", &target.expose_http_headers()),
+            None
         );
     }
 }

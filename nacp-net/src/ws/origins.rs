@@ -1,7 +1,8 @@
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use nacp_transport_ws::http::Uri;
+
+use crate::locality::is_loopback_host;
 
 /// The origins that may connect. A browser lets any page open a WebSocket, with the user's client certificate and inside
 /// the user's network.
@@ -25,13 +26,9 @@ impl Origins {
     }
 }
 
-/// Takes an origin or a host. Does not resolve names, so DNS rebinding cannot make one look local.
 pub(super) fn is_loopback(origin: &str) -> bool {
-    let Ok(uri) = origin.parse::<Uri>() else {
-        return false;
-    };
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    let uri = origin.parse::<Uri>();
+    uri.is_ok_and(|uri| uri.host().is_some_and(is_loopback_host))
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! WebSockets on a port that belongs to an HTTP server.
 
 use std::io;
+use std::net::SocketAddr;
 
 use nacp_transport_tcp::{Connection, Options};
-use nacp_transport_ws::http::Request;
+use nacp_transport_ws::http::{Request, Version};
 use nacp_transport_ws::{WebSocket, host_of, is_same_origin};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -14,6 +15,10 @@ use super::{foreign_origin, read_proof};
 use crate::channel::{Channel, Proof};
 use crate::error::TransportError;
 use crate::headers::HttpHeaders;
+use crate::locality::{Elsewhere, is_loopback_host};
+
+const UNKNOWN_CLIENT: &str = "the client's address is unknown, and the app serves only this machine: \
+    serve the router with `into_make_service_with_connect_info::<SocketAddr>()`";
 
 /// Gives the WebSockets of an HTTP server the settings of a listener. [`Sockets::shared_port`](crate::Sockets::shared_port) returns it.
 #[derive(Debug, Clone)]
@@ -27,6 +32,9 @@ pub struct SharedPort {
 pub struct Upgrade {
     proof: Proof,
     headers: HttpHeaders,
+    remote: Option<SocketAddr>,
+    /// What the request itself says against a client on this machine.
+    elsewhere: Option<Elsewhere>,
     options: Options,
 }
 
@@ -39,7 +47,7 @@ impl SharedPort {
     /// [`origins`](crate::Sockets::origins). Another port on loopback is allowed if the host is on loopback too.
     pub fn check<B>(&self, request: &Request<B>) -> Result<Upgrade, TransportError> {
         let proof = read_proof(request);
-        let is_local = host_of(request).is_some_and(is_loopback);
+        let is_local = host_of(request).is_some_and(is_loopback_host);
         if let Some(origin) = &proof.origin
             && !is_same_origin(request)
             && !self.origins.lists(origin)
@@ -52,15 +60,41 @@ impl SharedPort {
         let others = request.headers().iter();
         let others = others.map(|(name, value)| (name.as_str(), value.as_bytes()));
         let others = others.filter(|(name, _)| host.is_none() || *name != "host");
+        let headers = others.chain(host).collect();
+        // An nginx that is told nothing but `proxy_pass` adds no header. It may speak HTTP/1.0, which clients no longer do.
+        let is_old = request.version() < Version::HTTP_11;
         Ok(Upgrade {
             proof,
-            headers: others.chain(host).collect(),
+            elsewhere: Elsewhere::by_headers(&headers).or(is_old.then_some(Elsewhere::Forwarded)),
+            headers,
+            remote: None,
             options: self.options.clone(),
         })
     }
 }
 
 impl Upgrade {
+    /// Sets the client's address, if the HTTP server knows it.
+    #[must_use]
+    pub const fn remote(mut self, address: Option<SocketAddr>) -> Self {
+        self.remote = address;
+        self
+    }
+
+    /// Checks that the client is [on this machine](Channel::is_local), as an app without a policy demands.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request was forwarded, or if its `Host` or its [`remote`](Self::remote) is not on loopback, or that is unknown.
+    pub fn check_local(&self) -> Result<(), TransportError> {
+        let by_address = || Elsewhere::by_address(&self.remote?.to_string());
+        match (self.elsewhere.or_else(by_address), self.remote) {
+            (Some(elsewhere), _) => Err(elsewhere.refusal().into()),
+            (None, Some(_)) => Ok(()),
+            (None, None) => Err(io::Error::other(UNKNOWN_CLIENT).into()),
+        }
+    }
+
     /// Completes the upgrade over a socket, which also gives the peer's address.
     ///
     /// # Errors
@@ -70,15 +104,15 @@ impl Upgrade {
         let connection = Connection::from_tcp(stream, &self.options)?;
         let layered = connection.layer(async |stream| Ok(CloseOnDrop(WebSocket::server(stream))));
         let mut channel = Channel::from(layered.await?);
-        // A peer on loopback is likely to be a proxy.
-        (channel.is_private, channel.is_local) = (false, false);
-        Ok(channel.proof(self.proof).headers(self.headers))
+        // A peer on loopback may be a proxy.
+        channel.is_private = false;
+        Ok(self.describe(channel))
     }
 
     /// Completes the upgrade over any other stream, such as one with TLS.
     pub fn over(self, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Channel {
         let channel = Channel::from_io(CloseOnDrop(WebSocket::server(stream)), &self.options);
-        channel.proof(self.proof).headers(self.headers)
+        self.describe(channel)
     }
 
     /// Describes a stream of plain frames, on which a request that was no upgrade is served.
@@ -88,6 +122,14 @@ impl Upgrade {
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     ) -> Channel {
         let channel = Channel::from_io(stream, &self.options);
+        self.describe(channel)
+    }
+
+    fn describe(self, mut channel: Channel) -> Channel {
+        if let Some(remote) = self.remote {
+            channel = channel.local().remote(remote.to_string());
+        }
+        channel.is_local &= self.elsewhere.is_none();
         channel.proof(self.proof).headers(self.headers)
     }
 }

@@ -32,6 +32,9 @@ impl Driver {
     /// Accepts connections until the node ends.
     pub fn accept_from(self: &Arc<Self>, mut listener: Box<dyn Listener>) {
         let driver = Arc::clone(self);
+        if self.options.is_local_only() {
+            listener.serve_only_local();
+        }
         let weak = Arc::downgrade(self);
         listener.on_refused(OnRefused::new(move |from, why| {
             if let Some(driver) = weak.upgrade() {

@@ -475,6 +475,7 @@ pub(crate) fn spawn_dial(owner: &Arc<Driver>, dial: DialId, attempt: &Arc<Attemp
                 return;
             }
             Ok(_) | Err(TransportError::Exposed) => ConnectError::Exposed,
+            Err(TransportError::Target(fault)) => ConnectError::Target(fault),
             Err(fault) => ConnectError::Transport(fault),
         };
         tracing::debug!(target = %target.redacted(), %fault, "dial failed");

@@ -17,7 +17,7 @@ pub enum ConnectError {
     /// The connection could not be established, or closed during registration.
     #[error(transparent)]
     Transport(TransportError),
-    /// The credential or HTTP headers would be sent unencrypted. Use `tls://`, `wss://` or a Unix
+    /// The credential, HTTP headers or a URL's query would be sent unencrypted. Use `tls://`, `wss://` or a Unix
     /// socket, or call `Builder::expose_auth`.
     #[error(
         "refusing to send the credential unencrypted: use `tls://`, `wss://`, a unix socket or \

@@ -84,6 +84,11 @@ impl Options {
             .map(|it| (it.local_address(), it.local_addr()));
         self.listening = addresses.collect();
     }
+
+    /// Returns whether the app serves only clients on this machine.
+    pub const fn is_local_only(&self) -> bool {
+        self.policy.is_none() && !self.exposure.admits_everybody
+    }
 }
 
 impl fmt::Debug for Options {
