@@ -78,7 +78,7 @@ impl Nats {
     ///
     /// # Errors
     ///
-    /// Fails if a file is missing or malformed, or `network` is not a NATS subject without wildcards.
+    /// Fails if a file is missing or malformed, the login would be sent unencrypted to another machine, or `network` is not a NATS subject without wildcards.
     pub fn check(servers: &Servers, network: &str) -> Result<(), NatsError> {
         Subjects::new(network)?;
         servers.options().map(drop)

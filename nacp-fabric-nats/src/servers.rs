@@ -1,3 +1,4 @@
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use async_nats::{AuthError, ConnectOptions, ServerAddr};
@@ -9,12 +10,13 @@ use crate::tls::TlsFiles;
 /// The servers of one NATS cluster, and the credentials for them.
 ///
 /// Each login method replaces the previous one, including one in a URL. A client certificate can be combined with any of
-/// them. Files are read again for each connection attempt, so they can be renewed in place.
+/// them. Files are read again for each connection attempt, so they can be renewed in place. A login goes beyond
+/// loopback only over TLS, unless you call [`expose_auth`](Self::expose_auth).
 ///
 /// ```
 /// use nacp_fabric_nats::Servers;
 ///
-/// let servers = Servers::new(["nats://10.0.0.1:4222", "nats://10.0.0.2:4222"])?;
+/// let servers = Servers::new(["tls://nats-1:4222", "tls://nats-2:4222"])?;
 /// let servers = servers.credentials_file("/etc/nacp/gateway.creds");
 /// # Ok::<(), nacp_fabric_nats::NatsError>(())
 /// ```
@@ -24,11 +26,13 @@ pub struct Servers {
     pub(crate) addresses: Vec<ServerAddr>,
     login: Login,
     tls: TlsFiles,
+    exposes_auth: bool,
 }
 
 impl Servers {
     /// Parses addresses of the form `HOST:PORT`, `nats://…` or `tls://…`. A percent-encoded `USER:PASSWORD@` or `TOKEN@`
-    /// before the host applies to all servers. The cluster's other servers are discovered automatically.
+    /// before the host applies to all servers. One `tls://` makes TLS mandatory for all. The cluster's other servers are
+    /// discovered automatically, unless that could expose the login.
     ///
     /// # Errors
     ///
@@ -38,6 +42,7 @@ impl Servers {
             addresses: Vec::new(),
             login: Login::Anonymous,
             tls: TlsFiles::default(),
+            exposes_auth: false,
         };
         for (index, address) in addresses.into_iter().enumerate() {
             let added = servers.add(address.as_ref().trim());
@@ -106,6 +111,12 @@ impl Servers {
         self
     }
 
+    /// Allows logging in without TLS to servers on other machines, including those that are discovered.
+    pub const fn expose_auth(mut self) -> Self {
+        self.exposes_auth = true;
+        self
+    }
+
     /// Reads the files, so that an unusable one fails now instead of in every connection attempt.
     pub(crate) fn options(&self) -> Result<ConnectOptions, NatsError> {
         let login = self.login.clone();
@@ -113,9 +124,27 @@ impl Servers {
         let options = ConnectOptions::with_auth_callback(move |nonce| {
             std::future::ready(login.respond(&nonce).map_err(AuthError::new))
         });
-        Ok(match self.tls.config()? {
-            Some(config) => options.tls_client_config(config),
-            None => options,
-        })
+        if let Some(config) = self.tls.config()? {
+            return Ok(options.tls_client_config(config));
+        }
+        // A server's own demand for TLS does not count, since it arrives in plain text.
+        let is_encrypted = self.addresses.iter().any(ServerAddr::tls_required);
+        if is_encrypted || self.exposes_auth || self.login == Login::Anonymous {
+            return Ok(options);
+        }
+        match self.addresses.iter().find(|it| !is_loopback(it.host())) {
+            Some(address) => Err(NatsError::new(format!(
+                "refusing to send the login to {} unencrypted: use tls://, or allow it with \
+                 `expose_auth` (`expose-auth = true` under [nats])",
+                address.host()
+            ))),
+            // A server on loopback may name others that are not.
+            None => Ok(options.ignore_discovered_servers()),
+        }
     }
+}
+
+fn is_loopback(host: &str) -> bool {
+    let ip = host.parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
 }

@@ -26,6 +26,8 @@ pub(crate) struct NatsSection {
     ca: Option<PathBuf>,
     cert: Option<PathBuf>,
     key: Option<PathBuf>,
+    #[serde(default)]
+    expose_auth: bool,
 }
 
 impl NatsSection {
@@ -67,6 +69,9 @@ impl NatsSection {
                 ));
             }
         };
+        if self.expose_auth {
+            servers = servers.expose_auth();
+        }
         if let Some(ca) = &self.ca {
             servers = servers.authorities(folder.join(ca));
         }

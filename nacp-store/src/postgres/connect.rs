@@ -116,7 +116,7 @@ async fn log_in(
         config.ssl_mode(SslMode::Disable);
     }
     let Some(path) = &settings.passfile else {
-        return negotiate(settings, config, tls).await;
+        return guard_password(settings, config, tls).await;
     };
     let Lookup {
         password,
@@ -125,7 +125,7 @@ async fn log_in(
     if let Some(password) = password {
         config.password(password);
     }
-    negotiate(settings, config, tls).await.map_err(|fault| {
+    guard_password(settings, config, tls).await.map_err(|fault| {
         let cause = fault.to_string();
         // tokio-postgres has no other sign of this error.
         if cause.ends_with("password missing") {
@@ -140,14 +140,34 @@ async fn log_in(
     })
 }
 
+/// Sends a password to another machine only over TLS, unless `sslmode` is set.
+async fn guard_password(
+    settings: &Settings,
+    mut config: Config,
+    tls: &MakeRustlsConnect,
+) -> Result<Connection, Fault> {
+    const ADVICE: &str = "a password goes beyond loopback only over TLS: enable it at the server, or set sslmode=disable";
+    let is_guarded = |address: &IpAddr| settings.tls.guards_password(*address);
+    if config.get_password().is_none() || !config.get_hostaddrs().iter().any(is_guarded) {
+        return negotiate(settings, config, tls).await;
+    }
+    let attempted = attempt(settings, config.ssl_mode(SslMode::Require), tls).await;
+    attempted.map_err(|fault| {
+        let cause = fault.to_string();
+        // tokio-postgres has no other sign of a server without TLS.
+        match cause.ends_with("server does not support TLS") || is_rejection(&fault) {
+            true => Fault::Hosts(Refused, format!("{cause} ({ADVICE})")),
+            false => fault,
+        }
+    })
+}
+
 /// Where TLS is optional, tries again without it if `pg_hba.conf` rejects the connection, as libpq does.
 async fn negotiate(
     settings: &Settings,
     mut config: Config,
     tls: &MakeRustlsConnect,
 ) -> Result<Connection, Fault> {
-    let is_rejection =
-        |fault: &Fault| has_state(fault, &SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
     match attempt(settings, &config, tls).await {
         Err(first) if config.get_ssl_mode() == SslMode::Prefer && is_rejection(&first) => {
             let second = attempt(settings, config.ssl_mode(SslMode::Disable), tls).await;
@@ -155,6 +175,10 @@ async fn negotiate(
         }
         result => result,
     }
+}
+
+fn is_rejection(fault: &Fault) -> bool {
+    has_state(fault, &SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
 }
 
 fn has_state(fault: &Fault, state: &SqlState) -> bool {

@@ -5,6 +5,7 @@ mod verifier;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -36,6 +37,8 @@ const MODES: [&str; 6] = [
 #[derive(Clone)]
 pub(super) struct Tls {
     pub(super) mode: SslMode,
+    /// Whether the user has set `sslmode`, and so decided whether plain text will do.
+    is_chosen: bool,
     pub(super) negotiation: SslNegotiation,
     versions: Vec<&'static SupportedProtocolVersion>,
     sends_name: bool,
@@ -67,12 +70,14 @@ impl Tls {
     pub(super) fn new(parameters: &Parameters, hosts: &[Host]) -> Result<Self, Fault> {
         let is_system = parameters.text("sslrootcert")? == Some("system");
         let default = if is_system { "verify-full" } else { "prefer" };
-        let mode = parameters.choice("sslmode", &MODES)?.unwrap_or(default);
+        let chosen = parameters.choice("sslmode", &MODES)?;
+        let mode = chosen.unwrap_or(default);
         if is_system && mode != "verify-full" {
             return Err(invalid("sslrootcert=system needs sslmode=verify-full"));
         }
         let mut tls = Self {
             mode: SslMode::Disable,
+            is_chosen: chosen.is_some(),
             negotiation: SslNegotiation::Postgres,
             versions: vec![&TLS13, &TLS12],
             sends_name: true,
@@ -88,6 +93,13 @@ impl Tls {
             tls.identity = Identity::new(parameters)?;
         }
         Ok(tls)
+    }
+
+    /// Returns whether a password for this address needs TLS, which libpq's default would leave to the server.
+    pub(super) const fn guards_password(&self, address: IpAddr) -> bool {
+        matches!(self.mode, SslMode::Prefer)
+            && !self.is_chosen
+            && !address.to_canonical().is_loopback()
     }
 
     fn set_handshake(&mut self, parameters: &Parameters, mode: &str) -> Result<(), Fault> {
