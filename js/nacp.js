@@ -15,7 +15,7 @@ import { listen } from "./src/transport/sockets.js";
 import { Deadline, MAX_TIMER } from "./src/base/timer.js";
 import { rejectCooperatively } from "./src/base/turn.js";
 import { keepUnproxied } from "./src/base/unproxied.js";
-import { principalOf, userOfApp } from "./src/link/user.js";
+import { hasChosenId, userOfApp } from "./src/link/user.js";
 import { UserLink } from "./src/link/userlink.js";
 import { fits } from "./src/wire/validation.js";
 
@@ -162,7 +162,7 @@ export class NApp extends Core {
 
   /** Takes an id that is dialled from any user who would receive the requests for that app. */
   handleDial(link) {
-    if (principalOf(link.user) !== undefined || (link.user?.role === "stranger" && link.isDirect && link.isAccepted)) link.expel();
+    if (hasChosenId(link.user) || (link.user?.role === "stranger" && link.isDirect && link.isAccepted)) link.expel();
   }
 
   /** Gives a link the user of a dialled app. Returns whether it had another, and was dropped. */

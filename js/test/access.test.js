@@ -1,7 +1,6 @@
 // Whose jobs, keys and errors a caller reaches at a JavaScript app (specification, section 20).
 
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -9,10 +8,9 @@ import { connect } from "../client.js";
 import { NApp } from "../nacp.js";
 import { Wire, WireApp, made, native } from "./apps.js";
 import { member } from "./network.js";
-import { ofType, request, responseTo, scenario, settled, watch } from "./scenario.js";
+import { ofType, request, responseTo, scenario, settled, tagOf, watch } from "./scenario.js";
 
 const byPrincipal = (_, auth) => ({ principal: auth });
-const tagOf = (name) => createHash("sha256").update(name).digest("hex").slice(0, 32);
 const registered = (wire) => ofType(wire, "response")[0].payload;
 const outcome = (promise) => promise.then((value) => value, ({ kind, reason }) => kind ?? reason);
 

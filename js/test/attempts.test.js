@@ -26,8 +26,9 @@ async function started(t) {
   return { app, connect, warnings, wire, id, advance, ...handler };
 }
 
-test("an app that dialled the worker cannot supply checkpoints by default", async (t) => {
-  const wire = await scenario(t, { jobs: { train: assert.fail } }).connect();
+test("an admitted app that dialled the worker cannot supply checkpoints by default", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const wire = await scenario(t, { admit: () => true, jobs: { train: assert.fail } }).connect();
   for (const id of [attempt(wire), request(wire, "NApp.lease", { leaseMs: 100 })]) {
     assert.equal((await responseTo(wire, id)).meta.whyNotOk, "forbidden");
   }
@@ -46,6 +47,22 @@ test("a checkpoint waits for its commit, and is repeated unchanged after the hub
   next.answer(reports(next)[0]);
   await settled();
   assert.deepEqual([stored.state, context.lastCheckpoint], ["resolved", 41]);
+});
+
+test("another user who takes the hub's id is sent no checkpoint, and cannot join the attempt", async (t) => {
+  const advance = virtualTime(t);
+  const train = (_, { checkpoint }) => checkpoint(41);
+  const { connect } = scenario(t, { admit: (_, principal) => ({ principal }), hubs: ["user:hub"], jobs: { train } });
+  const hub = await connect(native("1", { auth: "hub" }));
+  attempt(hub);
+  hub.cut();
+  const other = await connect(native("2", { auth: "eve" }));
+  await advance(200);
+  assert.deepEqual([reports(other), (await join(other)).payload.kind], [[], "not-found"]);
+  other.cut();
+  const next = await connect(native("3", { auth: "hub" }));
+  await advance(200);
+  assert.deepEqual(reports(next).map(({ payload }) => payload[1]), [41]);
 });
 
 test("a superseded attempt is interrupted, and occupies its slot until the handler returns", async (t) => {

@@ -85,7 +85,8 @@ test("a refused register fails requests as unauthorized, watches and subscriptio
   let [token, level] = ["valid", 0];
   const started = [];
   const hang = (n) => (started.push(n), never());
-  const { app, address } = await serve({ admit: (_, auth) => auth === "valid", abilities: { hang, echo: (n) => n }, jobs: { hang } });
+  const admit = (_, auth) => auth === "valid" && { principal: "ann" };
+  const { app, address } = await serve({ admit, subscribers: ["*"], abilities: { hang, echo: (n) => n }, jobs: { hang } });
   app.stream("level", async function* () {
     yield ++level;
     await never();

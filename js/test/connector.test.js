@@ -33,7 +33,7 @@ const hosts = (sockets) => sockets.map(({ host }) => host);
 const fail = (socket, code) => socket.destroy(Object.assign(new Error(code), { code }));
 
 async function listening(t, name, scheme = "") {
-  const app = await member(t, undefined, name);
+  const app = await member(t, undefined, name, { admit: "everybody" });
   return { app, port: portOf(await app.listen(`${scheme}127.0.0.1:0`)) };
 }
 

@@ -1,7 +1,6 @@
 // The guards that SECURITY.md lists for this package.
 
 import assert from "node:assert/strict";
-import { Server } from "node:net";
 import { test } from "node:test";
 import { inspect } from "node:util";
 
@@ -25,17 +24,6 @@ test("invalid limits and names are refused at construction", () => {
   assert.throws(() => new NApp("a", { limits: { maxRequest: 1 } }), /unknown limit `maxRequest`/);
   for (const maxLinks of [0, -1, 1.5, NaN, "1"]) assert.throws(() => new NApp("a", { limits: { maxLinks } }), /`maxLinks` must be/);
   assert.throws(() => new NApp("é".repeat(128)), /at most 255 bytes/);
-});
-
-test("a public listener without admit warns", async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  await made(NApp).listen("127.0.0.1:0");
-  // The socket stays on loopback; only the address that it reports changes.
-  t.mock.method(Server.prototype, "address", () => ({ address: "0.0.0.0", port: 1 }));
-  await made(NApp, "a", { admit: () => true }).listen("127.0.0.1:0");
-  assert.equal(warn.mock.callCount(), 0);
-  await made(NApp).listen("127.0.0.1:0");
-  assert.match(warn.mock.calls[0].arguments[0], /without authentication: set `admit`/);
 });
 
 test("a credential is not sent in plain text beyond loopback", async () => {

@@ -90,7 +90,7 @@ test("drain answers running ability calls, even more than the send window holds"
 
 test("controlJob reports which side won the race between an abort and the job", async (t) => {
   const stubborn = (_, { signal }) => new Promise((resolve) => (signal.onabort = () => resolve("done")));
-  const { link, address } = await pair({ jobs: { wait, stubborn, quick: () => 1 } });
+  const { link, address } = await pair({ operators: [], jobs: { wait, stubborn, quick: () => 1 } });
   const jobs = ["wait", "stubborn", "quick"].map((name) => link.run(name, {}, { key: name }));
   await jobs[2].response();
   assert.equal(await link.controlJob({ key: "wait" }, "resume"), undefined);
@@ -115,7 +115,7 @@ test("the kind of a nested error is never the handler's own", async () => {
   const fail = (kind) => Promise.reject(Object.assign(new Error("no"), { kind }));
   const parent = ([name, kind], { link }) => link.request(name, kind, { timeout: name === "slow" ? 1 : undefined });
   const { link, caller } = await pair({ jobs: { parent, fail } }, { abilities: { fail, slow: () => new Promise(() => {}) } });
-  const payloadOf = (name, argument) => link.run(name, argument).response().catch(({ reason, payload }) => ({ reason, ...payload }));
+  const payloadOf = (name, argument) => link.run(name, argument).response().catch(({ reason, payload: { errorId, ...payload } }) => errorId && { reason, ...payload });
   const nested = (error) => ({ reason: "processor-failed", error: `a request of the handler failed: ${error}` });
   for (const kind of ["bad-argument", "timed-out", "expired", "panicked"]) assert.deepEqual(await payloadOf("parent", ["fail", kind]), nested("no"));
   assert.deepEqual(await payloadOf("parent", ["missing"]), nested("no ability handler registered for 'missing'"));

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Wire, native } from "./apps.js";
-import { introductions, setUp } from "./relayed.js";
+import { introductions, nameSender, setUp } from "./relayed.js";
 import { ack, ofType, range, requestsTo, scenario, settled, watch } from "./scenario.js";
 
 const PEER = native("1");
@@ -17,6 +17,7 @@ function describe({ type, meta, payload }) {
 /** The peer has not acknowledged the request of `job`. `sent` returns what it was sent since the last call, without the link's own traffic. */
 async function withJob(t, announced) {
   const parts = await setUp(t, {}, ["gateway"], announced);
+  nameSender(parts.wire, { role: "verified", name: "peer", isAddressable: true });
   const link = await parts.reach(PEER);
   const job = link.run("job");
   parts.app.onwarning = () => {};
@@ -100,7 +101,7 @@ test("9.6.1: a waiting signal ends with its link", async (t) => {
 test("9.6.1: a waiting signal leaves with its request when the app connects directly", async (t) => {
   const { app, job } = await withJob(t);
   watch(job.signal("m1"));
-  const direct = new Wire("peer", "app");
+  const direct = Object.assign(new Wire("peer", "app"), { certificate: { all: ["peer"] } });
   await direct.register(app, PEER);
   assert.deepEqual(direct.heard.map(describe).slice(-2), ["job", "m1"]);
 });

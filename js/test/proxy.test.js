@@ -32,7 +32,7 @@ async function listen(t, server) {
 
 /** Starts an app and a proxy, in virtual time and without DNS. `next` resolves with the proxy's next socket and its request. */
 async function setUp(t) {
-  const app = await member(t, undefined, "svc");
+  const app = await member(t, undefined, "svc", { admit: "everybody" });
   const { port } = new URL(await app.listen("ws://127.0.0.1:0"));
   const server = net.createServer((socket) => socket.on("error", () => {}).once("data", (head) => server.emit("head", socket, `${head}`)));
   const address = `127.0.0.1:${await listen(t, server)}`;
@@ -176,7 +176,7 @@ test("a refused tunnel is retried, but rejected credentials end a first connect"
 
 for (const prefix of ["svc@", ""]) {
   test(`a connect ${prefix ? "with" : "without"} an app id does not repeat rejected credentials while it retries another address`, async (t) => {
-    const { port } = new URL(await (await member(t, undefined, "svc")).listen("ws://127.0.0.1:0"));
+    const { port } = new URL(await (await member(t, undefined, "svc", { admit: "everybody" })).listen("ws://127.0.0.1:0"));
     const tries = { "denied.test:80": 0, "late.test:80": 0 };
     const proxy = http.createServer().on("connect", ({ url }, socket) => {
       tries[url] += 1;

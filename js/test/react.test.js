@@ -18,6 +18,7 @@ import { renderToString } from "react-dom/server";
 import { NApp } from "../nacp.js";
 import { made, never, until } from "./apps.js";
 import { reservedAddress } from "./port.js";
+import { tagOf } from "./scenario.js";
 
 const NO_VALUE = { value: undefined, isConnected: false, error: undefined };
 const NO_ITEMS = { items: [], isDone: false, result: undefined, error: undefined };
@@ -59,7 +60,6 @@ async function offline(t) {
   t.after(() => connection.close());
   const start = async () => {
     await app.listen(address);
-    connection.reauthenticate();
     await connection.request("ping");
   };
   return { app, connection, start };
@@ -157,7 +157,7 @@ for (const [kind, register] of [["stream", "stream"], ["run", "job"]]) {
     const { app, connection } = await online(t);
     app[register]("fail", async function* () {
       yield "half";
-      throw new Error("no");
+      throw "no";
     });
     const view = mount(t, (name) => useStream(() => connection[kind](name), [name]), "fail");
     const { items, error } = await view.done();
@@ -340,9 +340,7 @@ test("a watch that the server ends keeps its value, without an error", async (t)
 test("after a login, a watch discards the previous user's value and reopens, whereas a stream fails", async (t) => {
   const { app, connection, start } = await offline(t);
   let [user, release] = ["ann", undefined];
-  // Only a Rust server names its user.
-  const describe = app.describe.bind(app);
-  app.describe = (link) => ({ ...describe(link), user });
+  app.admit = () => ({ principal: user });
   app.stream("name", async function* () {
     if (user === "bob") await new Promise((resolve) => (release = resolve));
     yield user;
@@ -367,9 +365,7 @@ test("after a login, a watch discards the previous user's value and reopens, whe
 test("a logout discards a watch's value and the user, and the next login has another user", async (t) => {
   const { app, connection, start } = await offline(t);
   let user = "ann";
-  const describe = app.describe.bind(app);
-  app.describe = (link) => ({ ...describe(link), user });
-  app.admit = () => user !== undefined;
+  app.admit = () => ({ principal: user });
   app.stream("name", async function* () {
     yield user;
     await never();
@@ -386,7 +382,7 @@ test("a logout discards a watch's value and the user, and the next login has ano
   user = "bob";
   connection.reauthenticate();
   await watch.reaches(({ value }) => value === "bob");
-  assert.deepEqual(key.commits.map(({ state }) => state).filter((tag, at, all) => at === 0 || tag !== all[at - 1]), ["ann", undefined, "bob"]);
+  assert.deepEqual(key.commits.map(({ state }) => state).filter((tag, at, all) => at === 0 || tag !== all[at - 1]), [tagOf("user:ann"), undefined, tagOf("user:bob")]);
 });
 
 test("a job that starts over replaces its items", async (t) => {

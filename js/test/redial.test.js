@@ -36,7 +36,7 @@ for (const [cause, respond, reason, isFinal] of [
 
 test("a connect to an app that is online adds the credential to reconnects, and does not remove it", async () => {
   const credentials = [];
-  const worker = made(CutApp, "worker", { admit: (_, auth) => credentials.push(auth) });
+  const worker = made(CutApp, "worker", { admit: (_, auth) => credentials.push(auth) > 0 });
   const address = await worker.listen("127.0.0.1:0");
   const caller = made(CutApp, "caller", { auth: "secret" });
   await caller.connect(address);

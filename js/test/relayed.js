@@ -6,6 +6,13 @@ import { requestsTo, virtualTime } from "./scenario.js";
 
 export const introductions = (wire) => requestsTo(wire, "NApp.introduce");
 
+/** Lets a gateway's connection name the user of an app, by default of the one that it speaks as. */
+export function nameSender(wire, user, app = wire.name) {
+  const { name } = wire;
+  Object.assign(wire, { name: wire.ownName }).say("notify", { meta: { parentId: "1", targetSubName: "NApp.sender" }, payload: { app, user } });
+  wire.name = name;
+}
+
 /** Each returned wire is a gateway's connection, and speaks as the app `peer`. */
 export async function setUp(t, options, names = ["gateway"], announced = {}) {
   const advance = virtualTime(t);
@@ -20,7 +27,7 @@ export async function setUp(t, options, names = ["gateway"], announced = {}) {
     await connecting;
     await advance(1);
     wire.answer(requestsTo(wire, "NApp.heartbeat")[0]);
-    wires.push(Object.assign(wire, { name: "peer" }));
+    wires.push(Object.assign(wire, { name: "peer", ownName: name }));
   }
   const reach = (info = native("1")) => {
     const reaching = app.reach("peer");

@@ -7,7 +7,7 @@ import { frames } from "../src/wire/frames.js";
 import { unqueuedId } from "../src/wire/ids.js";
 import { SEGMENT, parseSegment } from "../src/wire/segment.js";
 import { Wire, native } from "./apps.js";
-import { introductions, setUp } from "./relayed.js";
+import { introductions, nameSender, setUp } from "./relayed.js";
 import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, watch } from "./scenario.js";
 
 const NO_ROUTE = { isOk: false, whyNotOk: "no-route" };
@@ -48,8 +48,9 @@ async function withGuest(t) {
   return { ...context, trusted, answer, link: app.links.get("peer") };
 }
 
-for (const [who, info] of [["a revoked app", native("1")], ["its namesake", native("2")], ["a foreign namesake", {}]]) {
-  test(`10.2: ${who} gets the backlog only through a gateway for which it is admitted`, async (t) => {
+// A foreign namesake is a stranger, and so another user.
+for (const [who, info, sent] of [["a revoked app", native("1"), 1], ["its namesake", native("2"), 1], ["a foreign namesake", {}, 0]]) {
+  test(`10.2: ${who} gets the backlog ${sent ? "only through a gateway for which it is admitted" : "through no gateway"}`, async (t) => {
     const { app, wires: [one, two], link, answer, advance, handled } = await withGuest(t);
     await app.reach("peer");
     link.lose("disconnected");
@@ -63,7 +64,7 @@ for (const [who, info] of [["a revoked app", native("1")], ["its namesake", nati
     await answer(info);
     request(two, "note", 2);
     await advance(0);
-    assert.deepEqual([requestsTo(one, "private").length, handled], [1, []]);
+    assert.deepEqual([requestsTo(one, "private").length, handled], [sent, []]);
   });
 }
 
@@ -83,24 +84,37 @@ test("10.2: a verdict about one gateway does not apply to another", async (t) =>
   assert.deepEqual(wires.map((wire) => introductions(wire).length), [1, 0]);
 });
 
-test("10.2: an app that this one addressed first needs no admission", async (t) => {
-  const { wire, reach } = await setUp(t, { admit: () => false });
-  const link = await reach();
+/** Answers the introductions before and after a refusal, which is delayed. */
+async function answerTwice(wire, advance) {
+  for (const delay of [500, 0]) {
+    wire.answer(introductions(wire).at(-1), native("1"));
+    await advance(0);
+    await advance(delay);
+  }
+}
+
+test("10.2: an app that this one addressed first comes online although it is refused", async (t) => {
+  const { app, wire, advance } = await setUp(t, { admit: () => false });
+  const [link] = await Promise.all([app.reach("peer"), answerTwice(wire, advance)]);
   link.lose("disconnected");
-  wire.answer(introductions(wire).at(-1), native("1"));
+  await answerTwice(wire, advance);
   assert.equal(link.state, "online");
 });
 
-test("10.2: an app that this one dialled needs no admission", async (t) => {
-  const { app, wire } = await setUp(t, { admit: () => false });
-  const connecting = app.connect("peer@peer");
-  const direct = await app.dials();
-  await direct.admit(native("1"));
-  const link = await connecting;
-  direct.cut();
-  wire.answer(introductions(wire).at(-1), native("1"));
-  assert.deepEqual([link.state, link.via], ["online", "gateway"]);
-});
+for (const [role, state] of [["verified", "online"], ["local", "online"], ["stranger", "offline"]]) {
+  test(`20.1.5: a dialled app that is refused is ${state} through a gateway that knows it as ${role}`, async (t) => {
+    const { app, wire, advance } = await setUp(t, { admit: () => false });
+    const connecting = app.connect("peer@peer");
+    const direct = await app.dials();
+    await direct.admit(native("1"));
+    const link = await connecting;
+    const { id } = link;
+    direct.cut();
+    nameSender(wire, { role, name: "peer", isAddressable: true });
+    await answerTwice(wire, advance);
+    assert.deepEqual([link.state, link.id], [state, id]);
+  });
+}
 
 test("reach tries each gateway, fails with no-route, and leaves no link", async (t) => {
   const { app, wires, advance } = await setUp(t, {}, ["one", "two"]);
@@ -338,7 +352,8 @@ test("a dropped call is named through a gateway, and one that waits for a route 
 /** Makes `peer` a hub that has given the app a lease and an attempt. */
 async function working(t, names, limits) {
   const handler = {};
-  const session = await setUp(t, { jobs: { train: (_, context) => new Promise((resolve) => Object.assign(handler, { context, resolve })) }, limits }, names);
+  const train = (_, context) => new Promise((resolve) => Object.assign(handler, { context, resolve }));
+  const session = await setUp(t, { jobs: { train }, hubs: ["peer"], limits }, names);
   await session.reach();
   request(session.wire, "NApp.lease", { leaseMs: 8000 });
   request(session.wire, "NApp.attempt", [{ name: "train", number: 1 }, {}], { kind: "event", key: "a" });
@@ -646,7 +661,7 @@ test("9.2.13: the list for a successor omits a request that will fail with the s
   assert.deepEqual((await currentRequests(wire, native("2"))).open, [repeatable]);
 });
 
-for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 26], [800, 0]]) {
+for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 25], [800, 0]]) {
   test(`9.2.13: a response of up to ${maxMessageBytes} bytes lists ${count} requests`, async (t) => {
     let now = 0;
     t.mock.method(Date, "now", () => now);
@@ -731,7 +746,7 @@ test("9.2.13: the introduction after a timeout omits cancelled requests, and sta
   controller.abort();
   await advance(10_001);
   const { since, open, until } = introductions(wire).at(-1).payload;
-  assert.deepEqual({ since, open, until }, { since: 1, open: [ids[1], ...ids.slice(3, 31)], until: 31 });
+  assert.deepEqual({ since, open, until }, { since: 1, open: [ids[1], ...ids.slice(3, 30)], until: 30 });
 });
 
 for (const [session, expected] of [["1", [1, 3]], ["2", [0, 1, 2, 3]]]) {

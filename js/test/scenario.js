@@ -1,5 +1,7 @@
 // Helpers for tests that play the peer of an app through a `Wire`.
 
+import { createHash } from "node:crypto";
+
 import { install } from "@sinonjs/fake-timers";
 
 import { NApp } from "../nacp.js";
@@ -12,6 +14,7 @@ export const settled = () => new Promise(setImmediate);
 export const RECEIPT = "ffffffff-ffff-8ffc-8000-000000000000";
 
 export const range = (length) => Array.from({ length }, (_, n) => n);
+export const tagOf = (user) => createHash("sha256").update(user).digest("hex").slice(0, 32);
 export const ack = (wire, id) => wire.say("ack", { meta: { parentId: id } });
 export const ofType = (wire, wanted) => wire.heard.filter(({ type }) => type === wanted);
 export const requestsTo = (wire, target) => wire.heard.filter(({ meta }) => meta.target === target);

@@ -1,27 +1,23 @@
 // The users of apps behind a gateway (specification, sections 20.1 and 20.4). The test plays the gateway, unless it starts a real one.
 
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 
 import { native } from "./apps.js";
-import { gateway, member } from "./network.js";
-import { introductions, setUp } from "./relayed.js";
-import { ofType, request, requestsTo, responseTo, settled, watch } from "./scenario.js";
+import { gateway, member, server, tempFolder } from "./network.js";
+import { introductions, nameSender, setUp } from "./relayed.js";
+import { ofType, range, request, requestsTo, responseTo, settled, tagOf, watch } from "./scenario.js";
 
 const principal = (name, isAddressable = true) => ({ role: "verified", name: `user:${name}`, isAddressable });
-const tagOf = (name) => createHash("sha256").update(name).digest("hex").slice(0, 32);
 
 /** Starts an app behind a gateway that is not on its machine. */
 async function behind(t, options) {
   const calls = [];
   const abilities = { whoami: (_, { user = "nobody" }) => calls.push(user) && user };
   const { wire, ...rest } = await setUp(t, { abilities, jobs: { count: () => calls.push("count") }, ...options });
-  const name = (user, app = wire.name) => {
-    const from = wire.name;
-    Object.assign(wire, { name: "gateway" }).say("notify", { meta: { parentId: "1", targetSubName: "NApp.sender" }, payload: { app, user } });
-    wire.name = from;
-  };
+  const name = (user, app) => nameSender(wire, user, app);
   /** Answers the app's introductions until it sends no more. */
   const answer = async (info = native("1")) => {
     for (let answered; answered !== introductions(wire).at(-1); await settled()) wire.answer((answered = introductions(wire).at(-1)), info);
@@ -55,6 +51,17 @@ for (const [what, notice] of [["no notice", []], ["one about another app", [prin
     if (notice.length > 0) name(...notice);
     assert.equal((await introduce()).payload.user, tagOf("peer"));
     assert.deepEqual([await ask("whoami"), await ask("NApp.lease", { leaseMs: 1000 })], ["nobody", "forbidden"]);
+  });
+}
+
+for (const [others, user] of [[7, "user:ann"], [8, "nobody"]]) {
+  test(`20.4.3: after ${others} notices about other apps, a sender is ${user}`, async (t) => {
+    const { name, introduce, ask } = await behind(t);
+    name(principal("bob"));
+    name(principal("ann"));
+    for (const n of range(others)) name(principal("cy"), `other-${n}`);
+    await introduce();
+    assert.equal(await ask("whoami"), user);
   });
 }
 
@@ -139,11 +146,13 @@ test("20.1.7: a request that has waited for an app fails if a principal has mere
   assert.deepEqual([waiting.state, requestsTo(wire, "secret")], ["unverified-id", []]);
 });
 
-test("20.1.3: a principal behind a gateway cannot have the id of a dialled app", async (t) => {
+test("20.1.3: a principal behind a gateway has the id of a dialled app only if that is verified", async (t) => {
   const { app, name, introduce } = await behind(t);
   await app.connect("peer@peer", { forever: true });
   name(principal("peer"));
   assert.equal((await introduce()).meta.whyNotOk, "unauthorized");
+  name({ ...principal("peer"), isIdVerified: true });
+  assert.equal((await introduce()).meta.isOk, true);
 });
 
 test("20.1.6: an addressed app that `admit` refuses can only respond, and recovers on the same link", async (t) => {
@@ -173,4 +182,21 @@ test("behind a local Rust gateway, callers are the local user", async (t) => {
   const [ann, bob] = await Promise.all(["ann", "bob"].map(async (name) => (await member(t, target, name)).reach("worker")));
   await ann.run("hold", {}, { key: "k" }).accepted();
   assert.deepEqual((await bob.jobs()).map(({ from, user }) => [from, user]), [["ann", undefined]]);
+});
+
+test("behind a Rust gateway with secrets, each app has its own keys", async (t) => {
+  const folder = await tempFolder(t);
+  const names = ["worker", "ann", "bob"];
+  for (const name of names) await writeFile(join(folder, name), `the long secret of ${name}`);
+  const tables = names.map((name) => `[apps.${name}]\nsecret-file = "${name}"\n`).join("");
+  const { target } = await server(t, async (address) => {
+    await writeFile(join(folder, "gateway.toml"), `name = "gateway"\nlisten = ["${address}"]\n${tables}`);
+    return ["gateway", join(folder, "gateway.toml")];
+  });
+  const [, ...callers] = await Promise.all(names.map((name) => {
+    return member(t, target, name, { auth: `the long secret of ${name}`, jobs: { whoami: (_, { user }) => user } });
+  }));
+  const results = [];
+  for (const caller of callers) results.push(await (await caller.reach("worker")).run("whoami", {}, { key: "k" }).response());
+  assert.deepEqual(results, ["ann", "bob"]);
 });

@@ -29,7 +29,7 @@ for (const [rule, name, isTrusted, received] of [
     await run("openssl", [...selfSigned, "-addext", `subjectAltName=${name}`, "-keyout", key, "-out", cert]);
 
     const credentials = [];
-    const { app } = scenario(t, { admit: (_, auth) => credentials.push(auth) });
+    const { app } = scenario(t, { admit: (_, auth) => credentials.push(auth) > 0 });
     const { port } = new URL(await app.listen("ws://127.0.0.1:0"));
     const forward = (socket) => pipeline(socket, connect(port, "127.0.0.1"), socket, () => {});
     const server = createServer({ key: await readFile(key), cert: await readFile(cert) }, forward);

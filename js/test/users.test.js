@@ -7,7 +7,7 @@ import { Logins } from "../src/link/logins.js";
 import { NApp } from "../nacp.js";
 import { Wire, native } from "./apps.js";
 import { crash } from "./network.js";
-import { introductions } from "./relayed.js";
+import { introductions, nameSender } from "./relayed.js";
 import { ack, ofType, range, request, requestsTo, settled, virtualTime, watch } from "./scenario.js";
 
 const GRACE = 1000;
@@ -382,11 +382,13 @@ test("20.3.8: at a dialled app, a gateway neither changes nor confirms the user"
 async function addGateway(app) {
   let gateway;
   app.open = async (address) => (address.includes("gateway") ? (gateway = new Wire("gateway", "app")) : new Promise(() => {}));
-  watch(app.connect("gateway@gateway.test"));
+  watch(app.connect("gateway@ws://localhost/gateway"));
   await settled();
   gateway.answer(ofType(gateway, "register")[0], native("1", { isGateway: true }));
   await settled();
-  return Object.assign(gateway, { name: "server" });
+  Object.assign(gateway, { name: "server", ownName: "gateway" });
+  nameSender(gateway, { role: "local", name: "server", isAddressable: true });
+  return gateway;
 }
 
 async function answerIntroduction(gateway, ...response) {

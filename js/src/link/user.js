@@ -13,6 +13,7 @@ import { fits } from "../wire/validation.js";
  * @property {string} name
  * @property {string} [owner] Set if it shares its jobs and keys with others.
  * @property {boolean} isAddressable Whether what is sent to the link's app id is meant for this user.
+ * @property {boolean} [isIdVerified] Whether it has a principal, and a policy has verified its app id too.
  * @property {boolean} [isWeb]
  */
 
@@ -47,7 +48,7 @@ export function admittedUser(app, verdict) {
   const maxBytes = PROTOCOL.maxNameBytes - PRINCIPAL.length;
   if (!fits(principal, maxBytes)) throw new TypeError(`a principal must be a string of at most ${maxBytes} bytes`);
   const isAddressable = isIdVerified === true || `${app}/`.startsWith(`${principal}/`) || /[\da-f]{12}$/i.test(app);
-  return { role: "verified", name: PRINCIPAL + principal, isAddressable };
+  return { role: "verified", name: PRINCIPAL + principal, isAddressable, isIdVerified: isIdVerified === true };
 }
 
 /**
@@ -63,8 +64,16 @@ export function relayedUser(app, sender, gateway) {
 }
 
 /** @param {User | undefined} user */
-export function principalOf(user) {
-  return user?.role === "verified" && user.name.startsWith(PRINCIPAL) ? user.name.slice(PRINCIPAL.length) : undefined;
+export function hasPrincipal(user) {
+  return user?.role === "verified" && user.name.startsWith(PRINCIPAL);
+}
+
+/**
+ * Returns whether a user has merely chosen its app id, and so must not have that of a dialled app (specification, rule 20.1.3).
+ * @param {User | undefined} user
+ */
+export function hasChosenId(user) {
+  return hasPrincipal(user) && !user?.isIdVerified;
 }
 
 /**
@@ -105,5 +114,5 @@ export function tagOfUser(user) {
  */
 export function isSameUser(one, other) {
   const fields = /** @type {const} */ (["role", "name", "owner", "isAddressable"]);
-  return fields.every((field) => one?.[field] === other?.[field]) && !one?.isWeb === !other?.isWeb;
+  return fields.every((field) => one?.[field] === other?.[field]) && !one?.isWeb === !other?.isWeb && !one?.isIdVerified === !other?.isIdVerified;
 }

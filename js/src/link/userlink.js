@@ -4,7 +4,7 @@
 import { RequestError } from "../base/error.js";
 import { allows } from "../base/names.js";
 import { QueryLink } from "./queries.js";
-import { isSameUser, principalOf, subjectOf } from "./user.js";
+import { hasPrincipal, isSameUser, subjectOf } from "./user.js";
 
 /** @typedef {import("./user.js").User} User */
 
@@ -75,7 +75,7 @@ export class UserLink extends QueryLink {
 
   /** The name under which the link's memory is charged. A principal has any number of app ids. */
   get consumer() {
-    return principalOf(this.user) === undefined ? super.consumer : `${this.user?.name}`;
+    return hasPrincipal(this.user) ? `${this.user?.name}` : super.consumer;
   }
 
   /** Whether the user may list and control every job. */
@@ -91,7 +91,7 @@ export class UserLink extends QueryLink {
   /** Whether the user must not read the text of an internal error. */
   get isOutsider() {
     const { user } = this;
-    return (user?.role === "stranger" || user?.isWeb || principalOf(user) !== undefined) && !this.isOperator;
+    return (user?.role === "stranger" || user?.isWeb || hasPrincipal(user)) && !this.isOperator;
   }
 
   /** Returns why the peer may not subscribe, if so. */

@@ -8,7 +8,7 @@ import { MAX_FIRST } from "../wire/frames.js";
 import { covers } from "../base/names.js";
 import { bind, buffer, parse, read, write } from "./registering.js";
 import { Deadline } from "../base/timer.js";
-import { admittedUser, principalOf, tagOfUser, userOfApp } from "../link/user.js";
+import { admittedUser, hasChosenId, tagOfUser, userOfApp } from "../link/user.js";
 import { parsePeer } from "../wire/validation.js";
 
 /** @typedef {import("../link/userlink.js").UserLink} Link */
@@ -70,7 +70,7 @@ async function decide(napp, channel, register, answer) {
   if (!verdict.user) return answer(verdict);
   const inUse = { refusal: "appId-in-use" };
   for (;;) {
-    if (napp.isReserved(from) && principalOf(verdict.user) !== undefined) return answer({ refusal: "unauthorized" });
+    if (napp.isReserved(from) && hasChosenId(verdict.user)) return answer({ refusal: "unauthorized" });
     if (napp.isReserved(from) && verdict.user.role === "stranger") return answer(inUse);
     // Both dial each other, and one of the two connections is enough.
     if (payload.link && napp.isDialling(from) && napp.app < from) return answer(inUse);

@@ -7,6 +7,11 @@ import { Queue } from "../base/collections.js";
 /** @typedef {import("../link/userlink.js").UserLink} Link */
 /** @typedef {{ unsent: number, send(frame: Uint8Array): void, drained(callback: () => void): void }} Channel */
 
+/** @typedef {{ app: unknown, user?: import("../link/user.js").User }} Notice Names the user of a sender. */
+
+/** The gateway relies on this many notices being remembered (specification, rule 20.4.3). */
+const MAX_NOTICES = 8;
+
 /**
  * The sending half of a gateway's connection. Messages leave whole and in order, even if their link goes offline, because a gateway
  * closes a connection that leaves messages unfinished.
@@ -16,8 +21,8 @@ export class Uplink {
   #queue = new Queue();
   /** The bytes in that queue. */
   unsent = 0;
-  /** @type {{ app: unknown, user?: import("../link/user.js").User } | undefined} The connection's last sender notice. */
-  notice;
+  /** @type {Notice[]} Newest first. */
+  #notices = [];
   #isBlocked = false;
   #channel;
 
@@ -37,7 +42,12 @@ export class Uplink {
    * @param {string} app
    */
   senderOf(app) {
-    return this.notice?.app === app ? this.notice.user : undefined;
+    return this.#notices.find((notice) => notice.app === app)?.user;
+  }
+
+  /** @param {Notice} notice */
+  addNotice(notice) {
+    if (this.#notices.unshift(notice) > MAX_NOTICES) this.#notices.pop();
   }
 
   /**

@@ -9,10 +9,11 @@ import { Failures } from "./failures.js";
 import { frames } from "../wire/frames.js";
 import { RECEIPT, isNativeId, isUnqueuedId, unqueuedId } from "../wire/ids.js";
 import { Introduction, pauseOf } from "./introduction.js";
+import { PROTOCOL } from "../base/limits.js";
 import { Relay, Uplink } from "./relay.js";
 import { Deadline } from "../base/timer.js";
-import { admittedUser, isSameUser, principalOf, relayedUser, tagOfUser, userOfApp } from "../link/user.js";
-import { announcesSession, isWithin, parseIntroduction, parseSender } from "../wire/validation.js";
+import { admittedUser, hasChosenId, hasPrincipal, isSameUser, relayedUser, tagOfUser, userOfApp } from "../link/user.js";
+import { announcesSession, fits, isWithin, parseIntroduction, parseSender } from "../wire/validation.js";
 
 /** @typedef {import("../link/userlink.js").UserLink} Link */
 /** @typedef {import("../link/user.js").User} User */
@@ -39,7 +40,7 @@ export class Router {
   #wanted = new Map();
   /** @type {Map<string, Link>} Those of them that have ended with `unauthorized`, and that a reauthentication revives. */
   #refused = new Map();
-  /** @type {Map<string, Decided>} The pending questions to `admit`, each with what follows its verdict. */
+  /** @type {Map<string, { sender?: User, decided: Decided }>} The pending questions to `admit`, each with what follows its verdict. */
   #applicants = new Map();
   /** @type {WeakSet<Link>} The links to the apps that this one has addressed first, or dialled. */
   #addressed = new WeakSet();
@@ -311,10 +312,12 @@ export class Router {
    * @param {{ app?: any, user?: unknown }} notice
    */
   #handleSender(uplink, { app, user }) {
-    uplink.notice = { app, user: /** @type {User | undefined} */ (parseSender(user)) };
+    if (!fits(app, PROTOCOL.maxNameBytes)) return;
+    const sender = /** @type {User | undefined} */ (parseSender(user));
+    uplink.addNotice({ app, user: sender });
     const link = this.#napp.links.get(app);
     // What follows would pass for the messages of the previous user.
-    if (link?.channel?.gateway === uplink.gateway && !isSameUser(this.#introductionOf(link).sender, uplink.notice.user)) link.lose("reintroduced");
+    if (link?.channel?.gateway === uplink.gateway && !isSameUser(this.#introductionOf(link).sender, sender)) link.lose("reintroduced");
   }
 
   /**
@@ -339,7 +342,8 @@ export class Router {
     }
     // A foreign app does not replay the message for the next link.
     const isForeign = !this.#napp.hasPolicy && OPENS_LINK.has(message.type) && !isNativeId(message.id);
-    if (isForeign && known?.isForeign) known.dropUnlessOf(relayedUser(message.from, message.sender, uplink.gateway));
+    const admission = isForeign && known?.isForeign && this.#identify(uplink, known.app, message.sender);
+    if (admission) known.dropUnlessOf(admission.user);
     const link = this.#open(message.from);
     if (!link) return;
     const introduction = this.#introductionOf(link);
@@ -410,7 +414,7 @@ export class Router {
       if (admission) this.#accept(uplink, { id, from, t, payload: kept }, peer, admission);
       else refuse(reason ?? "unauthorized");
     };
-    if (this.#napp.hasPolicy) this.#askPolicy(uplink, from, "introduction", decided);
+    if (this.#napp.hasPolicy) this.#askPolicy(uplink, from, sender, "introduction", decided);
     else decided(undefined);
   }
 
@@ -426,9 +430,8 @@ export class Router {
     const refused = { ...userOfApp("none", app), isAddressable: sender?.isAddressable ?? true };
     let user = this.#napp.hasPolicy ? (admitted ?? refused) : relayedUser(app, sender, gateway);
     // `admit` has seen only the id, which the gateway may have let a principal choose.
-    if (admitted && principalOf(admitted) === undefined && sender?.role === "verified") user = sender;
-    const isPrincipal = [user, sender].some((each) => principalOf(each) !== undefined);
-    return isPrincipal && this.#napp.isReserved(app) ? undefined : { user, sender };
+    if (admitted && !hasPrincipal(admitted) && sender?.role === "verified") user = sender;
+    return hasChosenId(user === refused ? sender : user) && this.#napp.isReserved(app) ? undefined : { user, sender };
   }
 
   /**
@@ -456,15 +459,16 @@ export class Router {
    * Asks `admit` about an app behind a gateway. If the same question is pending, its verdict goes to this `decided` instead.
    * @param {Uplink} uplink
    * @param {string} app
+   * @param {User | undefined} sender
    * @param {"introduction" | "response"} occasion
    * @param {Decided} decided
    */
-  #askPolicy(uplink, app, occasion, decided) {
+  #askPolicy(uplink, app, sender, occasion, decided) {
     const { admit, limits, relayedThrottle } = this.#napp;
     const key = questionOf(uplink, app, occasion);
     const isPending = this.#applicants.has(key);
     if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return decided("limit-reached");
-    this.#applicants.set(key, decided);
+    this.#applicants.set(key, { sender, decided });
     if (isPending) return;
     /** @type {User | undefined} */
     let user;
@@ -472,8 +476,11 @@ export class Router {
     relayedThrottle.check(app, app, undefined, ask).then((reason) => {
       const latest = this.#applicants.get(key);
       this.#applicants.delete(key);
+      // `admit` is not asked about a dialled app on its own connection either (specification, rule 20.1.5).
+      const isVouchedFor = this.#napp.isReserved(app) && latest?.sender?.name === app && latest.sender.role !== "stranger";
+      if (reason === "unauthorized" && isVouchedFor) return latest.decided(undefined, admittedUser(app, true));
       if (reason === "unauthorized") this.#revoke(uplink, app);
-      latest?.(reason, reason ? undefined : user);
+      latest?.decided(reason, reason ? undefined : user);
     });
   }
 
@@ -501,7 +508,7 @@ export class Router {
     if (link.state === "online") introduction.retryBy = uplink;
     link.lose("reintroduced");
     introduction.isUnanswered = true;
-    if (this.#napp.hasPolicy) this.#askPolicy(uplink, link.app, "response", (refusal, admitted) => {
+    if (this.#napp.hasPolicy) this.#askPolicy(uplink, link.app, sender, "response", (refusal, admitted) => {
       const isCurrent = this.#introductions.get(link) === introduction && this.#uplinks.get(uplink.gateway) === uplink;
       const admission = refusal && this.#needsAdmission(link) ? undefined : this.#identify(uplink, link.app, sender, admitted);
       if (!admission || !isCurrent) return;

@@ -107,7 +107,11 @@ const PEER = schema({}, { instance: isId, link: isId, wire: isCount, maxMessageB
 /** These are apart, because an invalid one is ignored. */
 const GATEWAY = schema({}, { relayWindow: isCount });
 const USER = schema({}, { user: (tag) => fits(tag, MAX_USER_TAG_BYTES) });
-const SENDER = schema({ role: oneOf("local", "verified", "stranger"), name: isName, isAddressable: isBoolean }, { owner: isName, isWeb: isBoolean });
+const SENDER = schema({ role: oneOf("local", "verified", "stranger"), name: isName, isAddressable: isBoolean }, {
+  owner: isName,
+  isIdVerified: isBoolean,
+  isWeb: isBoolean,
+});
 const UNREGISTER = schema({ link: isId }, { started: isIds });
 const OPEN_REQUESTS = schema({ open: isIds, until: Number.isFinite });
 

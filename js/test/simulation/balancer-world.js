@@ -19,6 +19,8 @@ export class BalancerWorld extends Simulator {
   #turn = 0;
   #isLoggedIn = true;
   #faults = 0;
+  /** The requests since the last login, until the server has named its user. */
+  #unbound = [];
 
   /** Throws at the first violation, with the trace. */
   async run() {
@@ -40,10 +42,14 @@ export class BalancerWorld extends Simulator {
     const request = { n: this.#requests.length, form, work, timeout, starts: 0, controller: new AbortController() };
     this.#requests.push(request);
     this.#page.process.queue("program", async () => {
+      this.#unbound?.push(request);
       request.outcome = await this.#submit(request).then((result) => ({ result }), (error) => ({ error }));
       this.log(`${request.n} ends: ${request.outcome.error?.message ?? "ok"}`);
       if (request.abortedAt < this.clock.now) this.violate(`${request.n} outlives its signal`);
-      if (request.outcome.error && this.#faults === 0 && !timeout && !request.controller.signal.aborted) this.violate(`${request.n} fails without a fault`);
+      const isExcused = this.#faults > 0 || timeout || request.controller.signal.aborted;
+      // Rule 20.3.6.
+      const hasUnknownUser = request.hasUnknownUser && request.outcome.error?.reason === "user-changed";
+      if (request.outcome.error && !isExcused && !hasUnknownUser) this.violate(`${request.n} fails without a fault`);
     });
   }
 
@@ -84,7 +90,11 @@ export class BalancerWorld extends Simulator {
   logIn({ isValid }) {
     if (!isValid || this.plan.switching > 0) this.#faults += 1;
     this.#isLoggedIn = isValid;
-    this.#page.process.queue("program", () => this.#page.app.reauthenticate());
+    this.#page.process.queue("program", () => {
+      for (const request of this.#unbound ?? []) request.hasUnknownUser = true;
+      this.#unbound = [];
+      this.#page.app.reauthenticate();
+    });
   }
 
   #connect() {
@@ -94,7 +104,10 @@ export class BalancerWorld extends Simulator {
       return this.network.dial(this.#page, `server-${this.#turn}`, signal);
     };
     app.onwarning = () => {};
-    app.onchange = () => this.log(`the page is ${app.state}`);
+    app.onchange = () => {
+      this.log(`the page is ${app.state}`);
+      if (app.state === "online") this.#unbound = undefined;
+    };
     app.start(this.plan.target);
   }
 
@@ -115,7 +128,7 @@ export class BalancerWorld extends Simulator {
       return new Promise((resolve) => setTimeout(resolve, request.work, n));
     };
     host.process.queue("input", () => {
-      host.app = new NApp("server", { admit: () => this.#isLoggedIn, abilities: { call: work }, jobs: { job: work } });
+      host.app = new NApp("server", { admit: () => this.#isLoggedIn && { principal: "ann" }, abilities: { call: work }, jobs: { job: work } });
       host.app.stream("stream", work);
       host.app.onwarning = () => {};
     });

@@ -32,7 +32,7 @@ export class Program {
   }
 
   #start(settings) {
-    this.app = new NApp(this.name, settings);
+    this.app = new NApp(this.name, { ...settings, subscribers: ["*"] });
     this.app.open = (address, signal) => this.#world.network.dial(this, address, signal);
     this.app.ability("work", (argument, { signal }) => {
       this.#oracle.handled(argument);
@@ -65,7 +65,8 @@ export class Program {
   // The network calls these three.
 
   accept(socket) {
-    this.app.accept(new WebChannel(socket));
+    // The peer is then the same verified user, whichever side has dialled.
+    this.app.accept(Object.assign(new WebChannel(socket), { certificate: { all: ["a", "b"] } }));
   }
 
   onsend(frame) {

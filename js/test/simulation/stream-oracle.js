@@ -32,7 +32,7 @@ class Transfer {
         this.#job.expect(unread < window, "17.3.1: a source is read only while some credit is unused");
         await sleep(writeDelay);
         this.hasSourceFailed = this.written === failsAt;
-        if (this.hasSourceFailed) throw new Error("planned");
+        if (this.hasSourceFailed) throw Object.assign(new Error("planned"), { expose: true });
         yield this.#item(this.written++);
       }
       this.isSourceComplete = true;
