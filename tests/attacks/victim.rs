@@ -48,7 +48,7 @@ fn admits(applicant: &Applicant) -> Decision {
 pub(crate) enum Door {
     /// Whoever knows his secret.
     Closed,
-    /// As `Closed`, with isolated users. `mallory-1` and `mallory-2` are one user.
+    /// As `Closed`, with principals. `mallory-1` and `mallory-2` are one user.
     Users,
     /// Everybody.
     Open,

@@ -93,7 +93,7 @@ impl Shop for Store {
     }
 }
 
-/// A server with isolated users, each of whom is named by the start of its apps' ids.
+/// A server whose principals are named by the start of its apps' ids.
 struct Site {
     network: MemoryTransport,
     server: NApp,

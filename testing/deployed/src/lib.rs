@@ -1,5 +1,5 @@
-//! The *deployed setup*, in which promises and figures are checked: a service whose values are structs, TLS, a policy with isolated
-//! users, a header on each request, and bystanders that subscribe, watch and idle. It runs directly or through a gateway.
+//! The *deployed setup*, in which promises and figures are checked: a service whose values are structs, TLS, a policy with
+//! principals, a header on each request, and bystanders that subscribe, watch and idle. It runs directly or through a gateway.
 //!
 //! This is a crate of its own, so that the tests of lower layers do not wait for the facade. A fixture panics if its set-up fails.
 #![expect(
