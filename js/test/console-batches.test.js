@@ -93,7 +93,7 @@ test("bulk actions apply to the filter, after a confirmation with their count", 
 });
 
 test("it says what its permissions deny", async (t) => {
-  const tables = '[hub.jobs.train]\n[hub.jobs.export]\n[apps."*"]\nwatch = ["*"]\ncontrol = ["export"]\n[apps.caller]\nrun = ["*"]';
+  const tables = '[hub.jobs.train]\n[hub.jobs.export]\n[apps."*"]\nrun = []\nwatch = ["*"]\ncontrol = ["export"]\n[apps.caller]\nrun = ["*"]';
   const { target, link } = await setUp(t, configuredHub(t, tables));
   await link.add("train", numbered(3));
   await link.add("export", numbered(2, "export"));

@@ -37,7 +37,7 @@ test("at a gateway it shows the workers' jobs, lists workers first, and counts n
   const page = await visitConsole(t, target);
   await shows(row(page, "run-0"), /running.*on worker/);
   await shows(page.locator("#jobs .problems"), "Cannot list the jobs of vault: the peer did not admit");
-  await lists(page, '#links .name:not(:has-text("console-"))', ["vault", "worker", "caller", "a-closed-page"]);
+  await lists(page, '#links .name:not(:has-text("js-"))', ["vault", "worker", "caller", "a-closed-page"]);
   assert.doesNotMatch(await page.locator("#reported").textContent(), /forwarded/);
   await press(page, "Next");
   await lists(page, "#jobs .key", ["run-20"]);

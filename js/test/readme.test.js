@@ -62,6 +62,10 @@ test("the stream program runs", async () => {
   assert.equal(await run(examples("js")[6]), "6\nONE\nTWO\n");
 });
 
+test("the program with users runs", async () => {
+  assert.equal(await run(examples("js").at(-1)), "the statement of user:ann\nthe statement of user:bob\n");
+});
+
 test("the programs run", async () => {
   const [client, server, input] = examples("js");
   assert.match(await run(client), /^3\n5\n4\n3\n2\n1\n0\n\{ counted: 5 \}\nclock:tick \d+\n$/);
