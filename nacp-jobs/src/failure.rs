@@ -226,8 +226,8 @@ pub(crate) fn for_outsider(payload: Payload) -> Payload {
 #[inline]
 pub(crate) fn for_user(node: &Node, user: Option<&User>, answer: Answer) -> Answer {
     match answer.why() {
-        Some(why) if user.is_none_or(|user| node.is_outsider(user)) => {
-            Answer::not_ok(why, for_outsider(answer.payload().clone()))
+        Some(_) if user.is_none_or(|user| node.is_outsider(user)) => {
+            answer.map_payload(for_outsider)
         }
         Some(_) | None => answer,
     }

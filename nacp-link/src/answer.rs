@@ -62,6 +62,15 @@ impl Answer {
         }
     }
 
+    /// Replaces the payload, and keeps everything else.
+    #[must_use]
+    pub fn map_payload(self, map: impl FnOnce(Payload) -> Payload) -> Self {
+        Self {
+            payload: map(self.payload),
+            ..self
+        }
+    }
+
     /// `processor-rejected` for lack of capacity: the request did not start, and may be retried.
     pub(crate) fn unavailable(error: &str, is_draining: bool) -> Self {
         #[derive(Serialize)]
