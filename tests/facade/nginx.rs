@@ -162,3 +162,25 @@ async fn a_plain_get_returns_426_instead_of_a_bad_gateway() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "needs nginx"]
+async fn an_app_without_a_policy_refuses_the_clients_of_a_proxy_unless_it_admits_everybody()
+-> Result<()> {
+    let connect = async |builder: nacp::Builder| {
+        let server = builder.listen("ws://127.0.0.1:0").start().await?;
+        let nginx = Nginx::start(server.listen_addrs()[0]);
+        let client = NApp::builder("client").start().await?;
+        let connected = client
+            .connect(format!("server@ws://{}/nacp", nginx.address))
+            .await;
+        anyhow::Ok(connected.map(drop).map_err(|error| error.to_string()))
+    };
+    let refused = connect(NApp::builder("server")).await?.unwrap_err();
+    assert!(refused.contains("403"), "{refused}");
+    assert_eq!(
+        connect(NApp::builder("server").admit_everybody()).await?,
+        Ok(())
+    );
+    Ok(())
+}

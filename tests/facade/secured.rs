@@ -7,9 +7,10 @@ use std::time::Duration;
 #[cfg(unix)]
 use nacp::auth::Users;
 use nacp::auth::{Admission, Applicant, Certificates, RegisterPolicy, Secrets};
-use nacp::connection::{MemoryTransport, Tls, TlsError, TransportError};
+use nacp::connection::{MemoryTransport, Target, TargetError, Tls, TlsError, TransportError};
 use nacp::{Builder, ConnectError, HandlerError, NApp};
 use nacp_test_deployed::Authority;
+use nacp_test_support::port::closed_port;
 use nacp_test_support::stopwatch::Stopwatch;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -123,6 +124,48 @@ async fn renewed_certificates_count_without_a_restart() -> Outcome {
     let other = other.start().await?;
     client.terminate().await;
     within("the old one", other.connect(named(&server)).into_future()).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn reload_tls_refuses_the_certificate_of_another_app() -> Outcome {
+    let authority = Authority::new();
+    for name in ["server", "client"] {
+        authority.sign(name, 4000);
+    }
+    let server = start_server(&authority).await?;
+    let error = server.reload_tls(authority.tls("client")).unwrap_err();
+    let path = authority.path("client.pem");
+    let expected = format!(
+        "{}: the certificate names `client`, not `server`",
+        path.display()
+    );
+    assert_eq!(error.to_string(), expected);
+    let client = NApp::builder("client").tls(authority.tls("client"));
+    client.start().await?.connect(named(&server)).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_fallback_is_plain_text_only_with_its_scheme() -> Outcome {
+    let server = NApp::builder("server")
+        .listen("127.0.0.1:0")
+        .start()
+        .await?;
+    let (plain, down) = (server.listen_addrs()[0], closed_port());
+    let target = |fallback| {
+        Target::at(format!("tls://{down}"))
+            .or(fallback)
+            .expect(app("server"))
+    };
+    let client = NApp::builder("client").start().await?;
+    let refused = client.connect(target(plain.to_string())).await;
+    let expected = TargetError::Unencrypted(plain.to_string());
+    assert!(
+        matches!(&refused, Err(ConnectError::Target(error)) if *error == expected),
+        "{refused:?}"
+    );
+    client.connect(target(format!("tcp://{plain}"))).await?;
     Ok(())
 }
 

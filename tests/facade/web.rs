@@ -18,7 +18,7 @@ use crate::support::{Outcome, within};
 async fn asked_by(server: &NApp, origin: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(server.listen_addrs()[0]).await?;
     let request = format!(
-        "GET /nacp HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+        "GET /nacp HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nOrigin: {origin}\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;

@@ -2,6 +2,7 @@
 
 mod calls;
 mod client;
+mod errors;
 mod jobs;
 mod limits;
 mod openapi;

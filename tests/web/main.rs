@@ -4,6 +4,7 @@
 
 mod http;
 mod http2;
+mod local;
 mod route;
 mod typescript;
 

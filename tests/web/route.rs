@@ -5,12 +5,10 @@ use std::net::SocketAddr;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Extension};
-use nacp::auth::{Admission, Allowed, Applicant, Grants};
-use nacp::axum::{RouteError, route};
+use nacp::auth::{Admission, Applicant};
+use nacp::axum::route;
 use nacp::connection::RequestHeaders;
-use nacp::hub::HubConfig;
-use nacp::store::JobStore;
-use nacp::{Builder, HandlerError, NApp};
+use nacp::{HandlerError, NApp};
 use nacp_test_support::deadline::within;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -43,37 +41,6 @@ async fn head(address: SocketAddr, method: &str, headers: &str) -> String {
 
 async fn status(address: SocketAddr, headers: &str) -> String {
     head(address, "GET", headers).await[..3].to_owned()
-}
-
-#[tokio::test]
-async fn an_app_needs_a_policy_and_isolation_or_rights_unless_it_admits_everybody() -> Outcome {
-    fn policy(builder: Builder) -> Builder {
-        builder.policy_with(async |_| Admission::refuse())
-    }
-    fn rights(builder: Builder) -> Builder {
-        builder.rights(Grants::new(Allowed::default()))
-    }
-    type Case = (fn(Builder) -> Builder, Option<RouteError>);
-    let cases: [Case; 6] = [
-        (|it| it, Some(RouteError::NoPolicy)),
-        (rights, Some(RouteError::NoPolicy)),
-        (policy, Some(RouteError::NoIsolation)),
-        (|it| policy(it), None),
-        (|it| rights(policy(it)), None),
-        (Builder::admit_everybody, None),
-    ];
-    for (number, (configure, expected)) in cases.into_iter().enumerate() {
-        let app = configure(NApp::builder("chat")).start().await?;
-        assert_eq!(route::<()>(&app).err(), expected, "case {number}");
-    }
-    let folder = tempfile::tempdir()?;
-    let store = JobStore::open(folder.path().join("hub"))?;
-    let hub = rights(policy(NApp::builder("hub"))).hub(store, HubConfig::new(["render"]));
-    assert_eq!(
-        route::<()>(&hub.start().await?).err(),
-        Some(RouteError::OpenHub)
-    );
-    Ok(())
 }
 
 #[tokio::test]
@@ -148,6 +115,7 @@ async fn the_policy_sees_the_request_and_the_address_of_the_client() -> Outcome 
         let applicant = applicants.try_recv()?;
         let remote: SocketAddr = applicant.remote.as_deref().unwrap().parse()?;
         assert_eq!(remote.ip().to_string(), expected);
+        assert!(!applicant.is_local);
         assert_eq!(applicant.headers.get("cookie"), Some("session=7"));
         assert_eq!(applicant.proof.path.as_deref(), Some("/api/nacp?room=1"));
     }

@@ -6,6 +6,7 @@
 
 mod chaos;
 mod failover;
+mod login;
 mod process;
 mod sharing;
 mod support;

@@ -34,6 +34,7 @@ async fn a_tunnel_through_a_local_proxy_is_not_private() {
         (channel.is_private(), channel.peer_address()),
         (false, Some("app.invalid:443"))
     );
+    assert!(!channel.is_local());
     let accepted = server.next().await.unwrap();
     let headers = ["host", "proxy-authorization"].map(|name| accepted.peer_headers().get(name));
     assert_eq!(headers, [Some("app.invalid:443"), None]);

@@ -229,7 +229,7 @@ async fn certificates_are_checked_from_end_to_end_through_a_proxy() {
     let mut server = Server::start(&ca.sockets("server"), ADDRESSES[1]).await;
     let client = ca.sockets("client").proxy(proxy_to(&server).await);
     let channel = dial(&client, "server@wss://app.invalid").await.unwrap();
-    assert!(channel.is_private());
+    assert!(channel.is_private() && !channel.is_local());
     assert_eq!(
         server.next().await.unwrap().peer_proof().certificate,
         [app("client")]
@@ -237,4 +237,41 @@ async fn certificates_are_checked_from_end_to_end_through_a_proxy() {
     let client = client.proxy(proxy_to(&server).await);
     let error = dial(&client, "other@wss://app.invalid").await.unwrap_err();
     assert!(matches!(error.tls(), Some(TlsError::OtherName)), "{error}");
+}
+
+#[tokio::test]
+async fn both_ends_of_an_encrypted_connection_on_loopback_are_local() {
+    let ca = Ca::new();
+    for address in ADDRESSES {
+        let mut server = Server::start(&ca.sockets("server"), address).await;
+        let client = dial(&ca.sockets("client"), &server.target()).await.unwrap();
+        assert!(client.is_local() && server.next().await.unwrap().is_local());
+    }
+}
+
+#[tokio::test]
+async fn files_that_now_hold_the_certificate_of_another_app_are_not_loaded() {
+    let (ca, warnings) = (Ca::new(), Warnings::capture());
+    let sockets = ca.sockets("server").certified_as(app("server"));
+    let server = Server::start(&sockets, ADDRESSES[0]).await;
+    for end in ["pem", "key"] {
+        // The blank line changes the length, in case the time of the file has not.
+        let other = ca.read(&format!("client.{end}")) + &"\n".repeat(64);
+        fs::write(ca.path(&format!("server.{end}")), other).unwrap();
+    }
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(2)).await;
+    tokio::time::resume();
+    dial(&ca.sockets("client"), &server.target()).await.unwrap();
+    let [line] = warnings.lines().try_into().unwrap();
+    assert!(line.contains("names `client`, not `server`"), "{line}");
+}
+
+#[test]
+fn a_certificate_that_never_named_the_app_can_be_renewed_or_corrected() {
+    let ca = Ca::new();
+    let sockets = ca.sockets("client").certified_as(app("server"));
+    let reloads =
+        ["client", "server", "client"].map(|name| sockets.reload_tls(ca.tls(name)).is_ok());
+    assert_eq!(reloads, [true, true, false]);
 }

@@ -1,13 +1,17 @@
-use nacp_net::{OnRefused, Sockets, Transport as _};
+use nacp_net::{Channel, OnRefused, Sockets, Transport as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::support::{Server, Warnings};
 
 async fn request(host: &str, headers: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(host).await.unwrap();
+    request_for(host, "h", headers).await
+}
+
+async fn request_for(address: &str, host: &str, headers: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(address).await.unwrap();
     let request = format!(
-        "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n{headers}\r\n\
+        "GET / HTTP/1.1\r\nHost: {host}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n{headers}\r\n\
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -68,4 +72,47 @@ async fn a_trusted_proxy_names_the_client_of_accepted_and_refused_connections() 
     assert_eq!(channel.peer_headers().get("Host"), Some("h"));
     assert!(!channel.is_local());
     assert_eq!(refusals.recv().await.unwrap().to_string(), "192.0.2.1:0");
+}
+
+#[tokio::test]
+async fn a_forwarded_client_is_not_local_and_is_refused_on_request() {
+    let remedy = "and the app serves only this machine: set a policy, or call `admit_everybody`";
+    let forwarded = "a reverse proxy has forwarded this request";
+    for (host, header, why) in [
+        ("localhost", "X-Forwarded-For: 127.0.0.1", forwarded),
+        ("localhost", "X-Forwarded-Proto: https", forwarded),
+        ("localhost", "Forwarded: for=unknown", forwarded),
+        ("localhost", "X-Real-IP: 192.0.2.1", forwarded),
+        ("localhost", "Via: 1.1 proxy", forwarded),
+        ("h", "X: y", "the request's `Host` is not on loopback"),
+    ] {
+        let mut listener = Sockets::default().listen("ws://127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let _client = request_for(&address, host, header).await;
+        assert!(!listener.accept().await.unwrap().is_local(), "{header}");
+
+        listener.serve_only_local();
+        let mut refused = request_for(&address, host, header).await;
+        let mut response = String::new();
+        tokio::select! {
+            channel = listener.accept() => panic!("{channel:?}"),
+            read = refused.read_to_string(&mut response) => read.unwrap(),
+        };
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        assert_eq!((&head[9..12], body), ("403", &*format!("{why}, {remedy}")));
+        let _client = request_for(&address, "localhost:80", "X: y").await;
+        assert!(listener.accept().await.unwrap().is_local());
+    }
+}
+
+#[test]
+fn an_address_or_a_header_from_elsewhere_overrides_local() {
+    let local = || Channel::from_io(tokio::io::duplex(1).0, &Default::default()).local();
+    let channels = [
+        local().remote("[::1]:1"),
+        local().remote("192.0.2.1"),
+        local().headers([("Cookie", "a=1")].into_iter().collect()),
+        local().headers([("Via", "1.1 proxy")].into_iter().collect()),
+    ];
+    assert_eq!(channels.map(|it| it.is_local()), [true, false, true, false]);
 }

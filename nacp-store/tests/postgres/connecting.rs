@@ -316,6 +316,44 @@ async fn plain_text_is_used_only_where_tls_is_optional_or_the_socket_is_local() 
     }
 }
 
+/// Linux leads `0.0.0.0` to this machine, although it is no loopback address.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_password_goes_beyond_loopback_only_over_tls_unless_sslmode_is_set() {
+    let (mut server, ca) = (Server::new().await, authority());
+    server.write("server.crt", &ca.pem());
+    server.write("server.key", &ca.key().serialize_pem());
+    server.write("pass", "*:*:*:*:secret\n");
+    let passfile = format!("passfile={}/pass", server.folder().display());
+    for (ssl, rule, is_refused) in [
+        ("--ssl=off", "host all all all password", true),
+        ("--ssl=on", "hostnossl all all all password", true),
+        ("--ssl=on", "hostssl all all all password", false),
+    ] {
+        server.write("pg_hba.conf", &format!("local all all password\n{rule}\n"));
+        let port = server.listen(&[ssl]).await;
+        let url = |host, query| format!("postgres://nacp@{host}:{port}/nacp?{query}");
+        for query in ["password=secret", &passfile] {
+            let error = PostgresStore::connect(&url("0.0.0.0", query)).await.err();
+            let advice = "only over TLS: enable it at the server, or set sslmode=disable)";
+            let found = error
+                .as_ref()
+                .map(|it| (it.kind, it.to_string().ends_with(advice)));
+            assert_eq!(
+                found,
+                is_refused.then_some((Refused, true)),
+                "{rule}: {error:?}"
+            );
+            assert_eq!(refusal(&url("127.0.0.1", query)).await, None);
+        }
+        let chosen = url("0.0.0.0", "password=secret&sslmode=prefer");
+        assert_eq!(refusal(&chosen).await, None);
+        let disabled = url("0.0.0.0", "password=secret&sslmode=disable");
+        assert_eq!(refusal(&disabled).await.is_none(), is_refused);
+    }
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_password_file_is_used_if_it_is_private_and_errors_say_what_it_lacks() {

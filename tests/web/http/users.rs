@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nacp::auth::{Admission, Allowed, Applicant, Certificates, Grants, Secrets};
-use nacp::{AppId, Builder, NApp};
+use nacp::{AppId, NApp};
 use nacp_proto::MessageType;
 use nacp_test_deployed::Order;
 use nacp_test_support::deadline::within;
@@ -224,18 +224,4 @@ async fn a_request_is_no_member_and_leaves_nothing_behind() {
     site.app.terminate().await;
     assert_eq!(within("the watch's end", changes.next()).await, None);
     assert_eq!(logs::count_logged(""), 0);
-}
-
-#[tokio::test]
-async fn it_is_refused_wherever_the_route_is() {
-    let configurations: [fn(Builder) -> Builder; 3] = [
-        |it| it,
-        |it| it.policy_with(policy),
-        Builder::admit_everybody,
-    ];
-    for configure in configurations {
-        let app = configure(NApp::builder("shop")).start().await.unwrap();
-        let expected = nacp::axum::route::<()>(&app).err();
-        assert_eq!(nacp::axum::http::<()>(&app).err(), expected);
-    }
 }
