@@ -155,7 +155,7 @@ pub use info::{LinkInfo, NodeInfo, Times, Totals};
 #[doc(hidden)]
 pub use link::SegmentLimits;
 #[doc(hidden)]
-pub use login::Login;
+pub use login::{KnownUser, Login};
 #[doc(hidden)]
 pub use members::{Members, MembersPage, Seen};
 pub use nacp_proto::Source;

@@ -20,6 +20,35 @@ const MAX_GAPS: usize = 64;
 )]
 pub struct Login(pub u64);
 
+impl Login {
+    /// Marks a value that names a user instead of a period.
+    const OF_USER: u64 = 1 << 63;
+
+    /// Returns the login of a request that may only be sent to an app that is online, and knows this node as `user`. Unlike a period,
+    /// it outlasts the process. It keeps 63 bits of a tag.
+    pub const fn of_user(user: KnownUser) -> Self {
+        match user {
+            KnownUser::App => Self(u64::MAX),
+            KnownUser::Principal(tag) => Self(Self::OF_USER | (tag >> 65) as u64),
+        }
+    }
+
+    #[inline]
+    pub(crate) const fn is_of_user(self) -> bool {
+        self.0 >= Self::OF_USER
+    }
+}
+
+/// As whom an app knows this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::exhaustive_enums, reason = "a new kind needs a new rule")]
+pub enum KnownUser {
+    /// Its app id. An app that sends no tag counts as this too.
+    App,
+    /// The principal with this user tag.
+    Principal(u128),
+}
+
 /// The hash by which an app names its caller's user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct UserTag {
@@ -34,6 +63,16 @@ impl UserTag {
     /// Returns the tag in an introduction, or in the response to one or to a register.
     pub(crate) fn of(info: &PeerInfo) -> Option<Self> {
         info.user_tag.clone().map(|user| Self { user })
+    }
+
+    /// Tells a principal from the node's own id. A tag in another form than that of 20.3.1 is hashed into it.
+    pub(crate) fn user(&self, own: &AppId, hash: fn(&str) -> [u8; 16]) -> KnownUser {
+        if *self == Self::new(hash(own.as_str())) {
+            return KnownUser::App;
+        }
+        let number = u128::from_str_radix(&self.user, 16).ok();
+        let number = number.filter(|it| *self == Self::new(it.to_be_bytes()));
+        KnownUser::Principal(number.unwrap_or_else(|| u128::from_be_bytes(hash(&self.user))))
     }
 
     pub(crate) fn into_text(self) -> Text {
@@ -82,8 +121,12 @@ struct Binding {
     gaps: Vec<Range<Login>>,
     /// The first login whose user the app has yet to confirm.
     unconfirmed: Option<Login>,
+    /// The last login in which the app has come online with this tag.
+    confirmed: Option<Login>,
     /// Whether the app has sent a tag in its response to a register.
     is_registered: bool,
+    /// What it offered a principal then. A load-balanced call needs its user even after the link has been dropped.
+    abilities: Vec<Text>,
 }
 
 impl Logins {
@@ -108,6 +151,38 @@ impl Logins {
                 let mut gaps = binding.gaps.iter().chain(&open);
                 login >= binding.since && !gaps.any(|gap| gap.contains(&login))
             })
+    }
+
+    pub(crate) fn has_tag(&self, app: &AppId) -> bool {
+        self.apps.contains_key(app)
+    }
+
+    /// Returns the tag that an app has confirmed for a login.
+    pub(crate) fn tag_during(
+        &self,
+        login: Login,
+        app: &AppId,
+        is_online: bool,
+    ) -> Option<&UserTag> {
+        let binding = self.apps.get(app)?;
+        let last = match is_online && binding.unconfirmed.is_none() {
+            true => self.current,
+            false => binding.confirmed?,
+        };
+        (login <= last && self.allows(login, app)).then_some(&binding.tag)
+    }
+
+    pub(crate) fn remember_abilities(&mut self, app: &AppId, abilities: Vec<Text>) {
+        if let Some(binding) = self.apps.get_mut(app) {
+            binding.abilities = abilities;
+        }
+    }
+
+    /// Returns the apps that have offered an ability to a principal when they last came online.
+    pub(crate) fn offering(&self, ability: &str) -> impl Iterator<Item = &AppId> {
+        let offers = move |binding: &Binding| binding.abilities.iter().any(|it| **it == *ability);
+        let apps = self.apps.iter().filter(move |(_, binding)| offers(binding));
+        apps.map(|(app, _)| app)
     }
 
     /// Adds the last tag of an app to an introduction or its response.
@@ -145,6 +220,7 @@ impl Logins {
         let Some(binding) = self.apps.get_mut(app) else {
             let binding = Binding {
                 is_registered,
+                abilities: Vec::new(),
                 ..self.first_binding(tag)
             };
             self.apps.insert(app.clone(), binding);
@@ -164,13 +240,16 @@ impl Logins {
             self.current.0 += 1;
             (binding.since, binding.unconfirmed) = (self.current, Some(self.current));
         }
-        (binding.tag, binding.gaps) = (tag, Vec::new());
+        (binding.tag, binding.gaps, binding.confirmed) = (tag, Vec::new(), None);
     }
 
     /// Reports that the app is online, as the user of its last tag.
     pub(crate) fn confirm(&mut self, app: &AppId) {
-        if let Some(binding) = self.apps.get_mut(app)
-            && let Some(from) = binding.unconfirmed.take()
+        let Some(binding) = self.apps.get_mut(app) else {
+            return;
+        };
+        binding.confirmed = Some(self.current);
+        if let Some(from) = binding.unconfirmed.take()
             && from < self.reauthenticated
         {
             binding.gaps.push(from..self.reauthenticated);
@@ -191,7 +270,9 @@ impl Logins {
             since: self.reauthenticated,
             gaps: Vec::new(),
             unconfirmed: None,
+            confirmed: None,
             is_registered: false,
+            abilities: Vec::new(),
         })
     }
 

@@ -43,6 +43,10 @@ impl Node {
         to: &AppId,
         body: impl FnOnce() -> Body,
     ) -> Result<LinkKey, Refused> {
+        if login.is_of_user() {
+            let link = self.route(to, body)?;
+            return Ok(self.check_user(login, to).map(|()| link)?);
+        }
         self.check_login(login, to)?;
         let link = self.route(to, body)?;
         self.bind_login(link, login)?;

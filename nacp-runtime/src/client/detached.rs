@@ -4,13 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nacp_link::Login;
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
 use super::outgoing::{Outgoing, unsupported};
 use super::outgoing_call::OutgoingCall;
 use super::outgoing_job::OutgoingJob;
 use super::route::Route;
-use crate::RequestError;
+use crate::{Driver, RequestError};
 
 /// An unsent ability call as plain data, which refers to no client and no app. A queue such as `nacp-spool` stores it.
 ///
@@ -33,6 +34,24 @@ pub struct DetachedCall {
     pub timeout: Option<Duration>,
     /// Whether its client had a header function. That has not been called, and is not part of this value.
     pub had_header_function: bool,
+    origin: Origin,
+}
+
+/// The address of the driver that has made a call, and its login then. The user may change before the call is stored.
+#[derive(Clone, Copy)]
+struct Origin(Option<(usize, Login)>);
+
+impl Origin {
+    fn new(driver: &Arc<Driver>, login: Login) -> Self {
+        Self(Some((Arc::as_ptr(driver).addr(), login)))
+    }
+}
+
+/// It is no part of the call's data.
+impl PartialEq for Origin {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl DetachedCall {
@@ -46,11 +65,26 @@ impl DetachedCall {
             headers: Headers::new(),
             timeout: None,
             had_header_function: false,
+            origin: Origin(None),
         }
+    }
+
+    /// Returns the login in which this driver has made the call, or else its present one.
+    #[doc(hidden)]
+    pub fn login(&self, driver: &Arc<Driver>) -> Login {
+        let own = (self.origin.0).filter(|(address, _)| *address == Arc::as_ptr(driver).addr());
+        own.map_or_else(|| driver.login(), |(_, login)| login)
+    }
+
+    /// Replaces the call's [login](Self::login).
+    #[doc(hidden)]
+    pub fn set_login(&mut self, driver: &Arc<Driver>, login: Login) {
+        self.origin = Origin::new(driver, login);
     }
 
     /// Makes it a call from the app of a [shared](Route::shared) route. One to any app follows the rules of [`Route::service`].
     pub fn attach(self, shared: &Arc<Route>) -> OutgoingCall {
+        let login = self.login(shared.driver());
         let argument = Ok(self.argument);
         let mut outgoing = match self.to {
             Some(to) => Outgoing::addressed(shared, Ok(to), &self.name, argument),
@@ -63,7 +97,7 @@ impl DetachedCall {
             outgoing.set_among(Ok(among));
         }
         outgoing.set_headers(self.headers);
-        outgoing.timeout = self.timeout;
+        (outgoing.timeout, outgoing.login) = (self.timeout, login);
         outgoing.into()
     }
 }
@@ -88,6 +122,7 @@ impl TryFrom<Outgoing> for DetachedCall {
             headers: request.headers,
             timeout: request.limit,
             had_header_function: outgoing.has_header_function(),
+            origin: Origin::new(outgoing.route.driver(), outgoing.login),
         })
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use nacp_link::{Login, Node};
+use nacp_link::{KnownUser, Login, Node};
+use nacp_proto::AppId;
 
 use crate::driver::Driver;
 
@@ -30,9 +31,27 @@ impl Driver {
     }
 
     /// Returns the login of a request that is made now.
+    #[doc(hidden)]
     #[inline]
-    pub(crate) fn login(&self) -> Login {
+    pub fn login(&self) -> Login {
         Login(self.login.load(Ordering::Relaxed))
+    }
+
+    /// See [`Node::user_at`].
+    #[doc(hidden)]
+    pub fn user_at(&self, login: Login, app: &AppId) -> Option<KnownUser> {
+        self.lock().node().user_at(login, app)
+    }
+
+    /// See [`Node::users_at_any`].
+    #[doc(hidden)]
+    pub fn users_at_any(
+        &self,
+        login: Login,
+        ability: &str,
+        among: Option<&AppId>,
+    ) -> Vec<KnownUser> {
+        self.lock().node().users_at_any(login, ability, among)
     }
 
     /// Call it under the lock.

@@ -78,7 +78,10 @@ impl Group {
         match cx.caller.assign(cx.io, id, app) {
             Ok(()) => worker.last_used = cx.io.next_id(),
             Err(Refused::Full) => return worker.is_congested = true,
-            Err(Refused::Undelivered(reason)) if is_transient(reason) => {
+            // A request that is bound to a user is refused until the worker's link is online.
+            Err(Refused::Undelivered(reason))
+                if is_transient(reason) || reason == nacp_link::Undelivered::Unreachable =>
+            {
                 return self.mark_unavailable(cx.io, app);
             }
             Err(Refused::Undelivered(reason)) => {
