@@ -85,6 +85,16 @@ impl Builder {
         self
     }
 
+    /// Delivers every record as whoever is logged in then, also those that are already stored. Set it if the records belong to the
+    /// device, as when it always logs in as the same principal. Never set it if people share the device.
+    ///
+    /// By default, a record that was made under a principal waits for that user. If the app restarts or reauthenticates before the
+    /// destination has named a record's user, the record runs as no principal at all.
+    pub const fn any_user(mut self) -> Self {
+        self.config.is_for_any_user = true;
+        self
+    }
+
     /// Limits each attempt of a call that has no timeout of its own. A call that times out is retried.
     ///
     /// The default is 60 s, and 1 s more for each 2 KiB of the record, up to an hour. A limit that you set must cover the transfer too.

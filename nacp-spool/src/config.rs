@@ -28,6 +28,8 @@ pub(crate) struct Config {
     pub(crate) overflow: Overflow,
     pub(crate) window: usize,
     pub(crate) is_ordered: bool,
+    /// Whether every record runs as whoever is logged in.
+    pub(crate) is_for_any_user: bool,
     pub(crate) timeout: Duration,
     /// Whether the user has chosen `timeout`, which then applies to records of every size.
     pub(crate) has_own_timeout: bool,
@@ -80,6 +82,7 @@ impl Default for Config {
             overflow: Overflow::Wait,
             window: 256,
             is_ordered: false,
+            is_for_any_user: false,
             timeout: Duration::from_secs(60),
             has_own_timeout: false,
             longest_backoff: Duration::ZERO,

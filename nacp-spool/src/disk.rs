@@ -37,6 +37,9 @@ pub(crate) trait Disk: Send {
 
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
-    /// Makes the creation and removal of files durable.
+    /// Renames a file whose writes are synced. A power cut leaves it under one of the two names.
+    fn rename(&mut self, name: &str, new: &str) -> io::Result<()>;
+
+    /// Makes the creation, renaming and removal of files durable.
     fn sync_folder(&mut self) -> io::Result<()>;
 }

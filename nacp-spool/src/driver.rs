@@ -4,6 +4,7 @@
 
 mod calls;
 mod handle;
+mod logins;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod report;
@@ -52,13 +53,13 @@ pub(crate) async fn start(
     hooks: Hooks,
 ) -> Result<Handle, OpenErrorKind> {
     config.longest_backoff = nacp::internal::waits(&app).longest_backoff;
-    let mut core = open(path, &config).await?;
+    let mut core = open(&app, path, &config).await?;
     let (state, watched) = watch::channel(State::default());
     state.send_modify(|state| state.depth.apply(core.take_changes()));
     let links = app.watch_links();
     let gateways = app.links().into_iter().filter(|link| link.is_gateway);
     let inputs = gateways.map(|link| Input::Online(link.app, true)).collect();
-    let inbox = Arc::new(Inbox::default());
+    let inbox = Arc::new(Inbox::new(app.clone()));
     let handle = Handle::new(&app, &inbox, watched, hooks.headers.is_some());
     let driver = Driver {
         links: Some(links),
@@ -73,10 +74,10 @@ pub(crate) async fn start(
     Ok(handle)
 }
 
-async fn open(path: &Path, config: &Config) -> Result<Box<Core>, OpenErrorKind> {
+async fn open(app: &NApp, path: &Path, config: &Config) -> Result<Box<Core>, OpenErrorKind> {
     for _ in 0..LOCK_ATTEMPTS {
-        let (path, config, now) = (path.to_owned(), config.clone(), now());
-        let opened = spawn_blocking(move || Core::open(now, &path, config)).await;
+        let (app, path, config, now) = (app.clone(), path.to_owned(), config.clone(), now());
+        let opened = spawn_blocking(move || Core::open(now, app, &path, config)).await;
         match opened.map_err(|error| crate::StorageError::of(error.into()))? {
             Err(OpenErrorKind::Locked) => sleep(LOCK_DELAY).await,
             opened => return opened,

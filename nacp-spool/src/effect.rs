@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nacp::internal::Login;
 use nacp::service::DetachedCall;
 
 use crate::error::{SendError, StorageError};
@@ -34,6 +35,8 @@ pub(crate) struct Attempt {
     pub(crate) key: AttemptKey,
     pub(crate) id: CallId,
     pub(crate) call: DetachedCall,
+    /// What the call must be bound to, or `None` for the login at its start.
+    pub(crate) login: Option<Login>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +62,8 @@ pub(crate) enum Notice {
     DeadLetter(CallId, Arc<str>),
     /// Sends have begun to wait for room, or to be refused.
     Full,
+    /// So many records wait for another user.
+    Waiting(u64),
     Storage(StorageError),
     /// A call has failed, and will be repeated.
     Retrying(Arc<str>),

@@ -1,4 +1,4 @@
-//! The spool's rules, without tasks, clocks or sockets. It reaches files only through [`Disk`].
+//! The spool's rules, without tasks, clocks or sockets. It reaches files only through [`Disk`], and the app through [`Logins`].
 //!
 //! The `handle_*` methods only change memory. [`Engine::advance`] then does what they have made due, so that they share its syncs.
 
@@ -18,6 +18,7 @@ use crate::effect::{AttemptKey, Effect, Notice, Outcome, Ticket};
 use crate::error::{OpenErrorKind, SendError, StorageError};
 use crate::lane::{Context, Lane, Space};
 use crate::log::{Contents, MAX_RECORD_BYTES, Store, stored_len};
+use crate::owner::{Logins, Owner};
 use crate::record::Destination;
 use crate::schedule::{Congestion, Queued, Verdict};
 use crate::status::Changes;
@@ -49,6 +50,7 @@ impl<T: Ticket> Engine<T> {
     pub(crate) fn open(
         now: Instant,
         disk: Box<dyn Disk>,
+        logins: Box<dyn Logins>,
         config: Config,
         seed: u64,
     ) -> Result<Self, OpenErrorKind> {
@@ -72,6 +74,7 @@ impl<T: Ticket> Engine<T> {
                 now,
                 config,
                 volume,
+                logins,
                 effects: VecDeque::new(),
                 congestion: Congestion::default(),
                 has_gateway: false,
@@ -147,11 +150,20 @@ impl<T: Ticket> Engine<T> {
     }
 
     /// Takes an encoded record. Its ticket is settled exactly once, unless it is cancelled.
-    pub(crate) fn handle_send(&mut self, now: Instant, to: Destination, body: Vec<u8>, ticket: T) {
+    pub(crate) fn handle_send(
+        &mut self,
+        now: Instant,
+        (to, mut owner): (Destination, Owner),
+        body: Vec<u8>,
+        ticket: T,
+    ) {
         self.schedule_save(now);
         self.has_new_sends = true;
+        if self.cx.config.is_for_any_user {
+            owner = Owner::Anybody;
+        }
         match self.lane_for(to, stored_len(&body)) {
-            Ok(lane) => lane.handle_send(body, ticket),
+            Ok(lane) => lane.handle_send(owner, body, ticket),
             Err(error) => (self.cx.effects).push_back(Effect::Settle(ticket, Err(error))),
         }
     }
@@ -182,6 +194,9 @@ impl<T: Ticket> Engine<T> {
             self.schedule_tally();
         }
         if let Some(lane) = self.lanes.touch(outcome.key.lane) {
+            if outcome.verdict.is_outage() && lane.follow_user(&mut self.cx) {
+                self.next_save = Some(now);
+            }
             lane.handle_outcome(&mut self.cx, outcome);
         }
     }
@@ -214,8 +229,12 @@ impl<T: Ticket> Engine<T> {
     }
 
     /// Starts no more calls. Sends are still stored.
-    pub(crate) const fn stop_delivering(&mut self) {
+    pub(crate) fn stop_delivering(&mut self) {
         self.is_delivering = false;
+        // The last turn stores the owners that have become known.
+        for number in self.lanes.select(|_| true) {
+            self.lanes.activate(number);
+        }
     }
 
     fn schedule_save(&mut self, now: Instant) {
@@ -232,6 +251,7 @@ impl<T: Ticket> Engine<T> {
     pub(crate) fn advance(&mut self, now: Instant) {
         self.cx.now = now;
         self.lanes.begin_turn(now);
+        self.follow_users();
         self.lanes.for_each_active(|lane| lane.bury(&mut self.cx));
         if self.next_save.is_some_and(|at| at <= now) {
             drop(self.save());
@@ -260,6 +280,16 @@ impl<T: Ticket> Engine<T> {
         self.sync_if_due();
         self.tally_if_due();
         self.lanes.end_turn(now);
+    }
+
+    /// An owner is saved at once, since a crash would leave its records without one.
+    fn follow_users(&mut self) {
+        let mut must_save = false;
+        (self.lanes).for_each_active(|lane| must_save |= lane.follow_user(&mut self.cx));
+        if must_save {
+            self.lanes.touch_active();
+            self.next_save = Some(self.cx.now);
+        }
     }
 
     fn admit(&mut self) {

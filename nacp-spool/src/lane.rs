@@ -1,10 +1,13 @@
 //! One destination: its store, its schedule, and the sends that wait for room.
 
 mod admission;
+mod users;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use nacp::internal::Login;
 
 use self::admission::Admission;
 use crate::config::Config;
@@ -12,6 +15,7 @@ use crate::dead_letter::DeadLetter;
 use crate::effect::{Attempt, AttemptKey, Effect, Notice, Outcome, Ticket};
 use crate::error::StorageError;
 use crate::log::{Entry, Load, Place, Store, Volume};
+use crate::owner::{Logins, Owner};
 use crate::record::Destination;
 use crate::schedule::{Congestion, Queued, Schedule, Verdict};
 use crate::status::DestinationStatus;
@@ -34,6 +38,7 @@ pub(crate) struct Context<T> {
     pub(crate) now: Instant,
     pub(crate) config: Config,
     pub(crate) volume: Volume,
+    pub(crate) logins: Box<dyn Logins>,
     pub(crate) effects: VecDeque<Effect<T>>,
     pub(crate) congestion: Congestion,
     /// Whether a gateway has been online. Only a call finds out that an app has appeared behind one.
@@ -50,7 +55,7 @@ impl<T> Context<T> {
         }
         if !matches!(
             notice,
-            Notice::Evicted(0) | Notice::Damaged(0) | Notice::Torn(0)
+            Notice::Evicted(0) | Notice::Damaged(0) | Notice::Torn(0) | Notice::Waiting(0)
         ) {
             (self.effects).push_back(Effect::Notify(destination.cloned(), notice));
         }
@@ -81,6 +86,8 @@ pub(crate) struct Lane<T> {
     condemned: Vec<(Place, Arc<str>)>,
     last_error: Option<Arc<str>>,
     next_read: Option<Instant>,
+    /// The login in which it has last looked for pending owners.
+    login: Option<Login>,
 }
 
 impl<T: Ticket> Lane<T> {
@@ -93,6 +100,7 @@ impl<T: Ticket> Lane<T> {
             condemned: Vec::new(),
             last_error: None,
             next_read: None,
+            login: None,
         }
     }
 
@@ -123,8 +131,11 @@ impl<T: Ticket> Lane<T> {
         })
     }
 
-    pub(crate) fn handle_send(&mut self, body: Vec<u8>, ticket: T) {
-        self.admission.push(body, ticket);
+    pub(crate) fn handle_send(&mut self, owner: Owner, body: Vec<u8>, ticket: T) {
+        if let Owner::Pending(_) = owner {
+            self.expect_pending();
+        }
+        self.admission.push(owner, body, ticket);
     }
 
     pub(crate) fn handle_online(&mut self) {
@@ -142,8 +153,11 @@ impl<T: Ticket> Lane<T> {
     }
 
     pub(crate) fn handle_outcome(&mut self, cx: &mut Context<T>, outcome: Outcome) {
-        let (place, verdict) = (outcome.key.place, outcome.verdict);
-        if verdict == Verdict::Delivered {
+        let (place, mut verdict) = (outcome.key.place, outcome.verdict);
+        if verdict.is_outage() && self.store.calls.waits(place) {
+            // An outage would recall and delay the present user's calls.
+            verdict = Verdict::OtherUser;
+        } else if verdict == Verdict::Delivered {
             let len = self.schedule.len_in_flight(place).unwrap_or_default();
             self.store.calls.remove(place, len);
             self.last_error = None;
@@ -244,7 +258,8 @@ impl<T: Ticket> Lane<T> {
                 let saved = self.store.calls.save(&mut cx.volume, true);
                 drop(cx.check(saved));
             }
-            let batch = (self.store.calls).read(&mut cx.volume, pick.span.clone(), pick.limit)?;
+            let batch =
+                (self.store.calls).read_sendable(&mut cx.volume, pick.span.clone(), pick.limit)?;
             if let Some(error) = batch.unreadable {
                 if cx.config.is_ordered {
                     return Err(error);
@@ -268,12 +283,19 @@ impl<T: Ticket> Lane<T> {
         Ok(None)
     }
 
-    fn attempt(&self, Entry { place, len, record }: Entry, config: &Config) -> Effect<T> {
-        let (lane, id, mut call) = (self.store.number(), record.id, record.call);
+    fn attempt(&self, entry: Entry, config: &Config) -> Effect<T> {
+        let (place, len) = (entry.place, entry.len);
+        let (lane, id, mut call) = (self.store.number(), entry.record.id, entry.record.call);
+        let login = entry.owner.login().filter(|_| !config.is_for_any_user);
         let failures = self.schedule.failures_in_flight(place);
         (call.timeout).get_or_insert_with(|| config.timeout_for(len, failures));
         let key = AttemptKey { lane, place };
-        Effect::Call(Attempt { key, id, call })
+        Effect::Call(Attempt {
+            key,
+            id,
+            call,
+            login,
+        })
     }
 
     pub(crate) fn save(&mut self, cx: &mut Context<T>, space: Space) -> Result<(), StorageError> {
@@ -296,12 +318,15 @@ impl<T: Ticket> Lane<T> {
             if step > 0 && !is_oversized {
                 break;
             }
+            let is_needed = is_oversized || space == Space::Full;
             let eighths = if is_oversized { 7 } else { 2 };
             let sparse = (self
                 .store
                 .calls
                 .sparse_segments(eighths, space == Space::Full))
-            .filter(|(segment, _)| self.schedule.has_only_chronic(segment));
+            .filter(|(segment, _)| self.schedule.has_only_chronic(segment))
+            // A move would change the order of a user's records.
+            .filter(|(segment, _)| is_needed || !self.store.calls.waits(segment.start));
             let Some((segment, _)) = sparse.min_by_key(|(_, bytes)| *bytes) else {
                 return Ok(step > 0);
             };

@@ -11,6 +11,7 @@ mod engine;
 mod error;
 mod lane;
 mod log;
+mod owner;
 mod random;
 mod record;
 mod schedule;

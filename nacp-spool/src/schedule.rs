@@ -53,10 +53,12 @@ pub(crate) enum Verdict {
     NoHeaders,
     /// The call was cancelled, because its connections kept ending before it had crossed.
     CutOff,
+    /// The call was interrupted, and its record waits for another user.
+    OtherUser,
 }
 
 impl Verdict {
-    const fn is_outage(self) -> bool {
+    pub(crate) const fn is_outage(self) -> bool {
         matches!(self, Self::Interrupted | Self::Unreachable)
     }
 }
@@ -154,6 +156,13 @@ impl Schedule {
             methods: Methods::new(),
             pacer: Pacer::new(),
         }
+    }
+
+    /// Starts over at the oldest record, because others now wait for their user. The calls in flight continue.
+    pub(crate) fn rewind(&mut self, config: &Config, queue: &Queue) {
+        (self.fresh, self.inherited) = (Place::FIRST, queue.span().end);
+        (self.retries, self.methods) = (Retries::new(config), Methods::new());
+        self.cut_off = CutOff::default();
     }
 
     pub(crate) fn has_flights(&self) -> bool {
@@ -383,6 +392,8 @@ impl Schedule {
             Verdict::Delivered | Verdict::Dead => self.fit_window(now, &flight),
             // A probe has taken it ahead of its turn, which is still to come.
             _ if place >= self.fresh => {}
+            // The rewind at its user's return finds it.
+            Verdict::OtherUser => {}
             Verdict::Failed | Verdict::Unanswered => self.retries.back_off(now, place, failures),
             Verdict::CutOff => {
                 let took = now.saturating_duration_since(flight.departure.started);
@@ -424,7 +435,8 @@ impl Schedule {
             | Verdict::Interrupted
             | Verdict::Unreachable
             | Verdict::NoHeaders
-            | Verdict::CutOff => {}
+            | Verdict::CutOff
+            | Verdict::OtherUser => {}
         }
     }
 

@@ -5,9 +5,11 @@
 mod directed;
 mod generate;
 mod medium;
+mod node;
 mod oracle;
 mod power_cuts;
 mod slow;
+mod users;
 mod world;
 
 use std::collections::BTreeSet;

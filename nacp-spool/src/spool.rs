@@ -34,6 +34,9 @@ impl Spool {
     /// [purged](Self::purge). Its result is discarded. Its fixed headers are stored, and its timeout applies to each attempt. Records are
     /// in the order in which their sends were first polled.
     ///
+    /// It belongs to the user that was logged in when the call was made, and waits while another one is, unless the spool is for
+    /// [any user](crate::Builder::any_user).
+    ///
     /// # Errors
     ///
     /// Fails if the call is invalid or too large, a cap [refuses](crate::Overflow::Refuse) it, the disk fails, or the spool is closed.
@@ -47,11 +50,14 @@ impl Spool {
         C: TryInto<DetachedCall>,
         SendError: From<C::Error>,
     {
-        let (to, body) = self.encode(call.try_into()?)?;
-        self.0.send(to, body).await
+        let call = call.try_into()?;
+        let to = Destination::of(&call);
+        let owner = self.0.owner_of(&to, &call);
+        let body = self.encode(call)?;
+        (self.0.send((to, owner.ok_or(SendError::Closed)?), body)).await
     }
 
-    fn encode(&self, mut call: DetachedCall) -> Result<(Destination, Vec<u8>), SendError> {
+    fn encode(&self, mut call: DetachedCall) -> Result<Vec<u8>, SendError> {
         // A handler may have copied it from the call that it serves.
         call.headers.remove(ID_HEADER);
         if headers_len(&call.headers) + ID_HEADER_BYTES > MAX_HEADERS {
@@ -64,10 +70,7 @@ impl Spool {
             return Err(SendError::HeaderFunction);
         }
         // The turn that stores it sets the id.
-        Ok((
-            Destination::of(&call),
-            Record::new(CallId::new([0; 16]), call).encode(),
-        ))
+        Ok(Record::new(CallId::new([0; 16]), call).encode())
     }
 
     /// Returns the depth. It includes every send that has returned.
@@ -76,7 +79,7 @@ impl Spool {
         self.0.state().borrow().depth.status()
     }
 
-    /// Waits until no record is left, and a crash would repeat none. Dead letters do not count.
+    /// Waits until no record is left, and a crash would repeat none. Dead letters do not count, but records that wait for another user do.
     ///
     /// # Errors
     ///
@@ -200,7 +203,24 @@ impl Spool {
     pub async fn purge(&self, destination: &Destination) -> Result<u64, SpoolError> {
         let destination = destination.clone();
         self.0
-            .ask(move |engine, now| engine.purge(now, &destination))
+            .ask(move |engine, now| engine.purge(now, &destination, false))
+            .await
+    }
+
+    /// Deletes the records of a destination that [wait for another user](crate::DestinationStatus::waiting_for_user), and returns their
+    /// number. They do not count as lost.
+    ///
+    /// # Errors
+    ///
+    /// As [`purge`](Self::purge).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future deletes all of them or none.
+    pub async fn purge_waiting(&self, destination: &Destination) -> Result<u64, SpoolError> {
+        let destination = destination.clone();
+        self.0
+            .ask(move |engine, now| engine.purge(now, &destination, true))
             .await
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::log::{Losses, Store};
+use crate::owner::Owner;
 use crate::record::Destination;
 
 /// The depth of a spool, and what it has lost. Bytes are those of the stored records, as the caps count them: without the
@@ -15,6 +16,8 @@ pub struct Status {
     pub records: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// The part of `records` that [waits for another user](DestinationStatus::waiting_for_user).
+    pub waiting_for_user: u64,
     /// The dead letters.
     pub dead_letters: u64,
     /// Their bytes.
@@ -41,6 +44,13 @@ pub struct DestinationStatus {
     pub dead_letters: u64,
     /// Their bytes.
     pub dead_letter_bytes: u64,
+    /// The records that were made under a principal, and run only as that user.
+    pub of_principals: u64,
+    /// The records whose user the destination has not named. Once the app has restarted or reauthenticated, they run as no principal.
+    pub of_unknown_user: u64,
+    /// The records that may not run as the present user. It is 0 until the destination has named that, and in a
+    /// [`Snapshot`](crate::Snapshot).
+    pub waiting_for_user: u64,
     /// The records that need longer than the link's connections last. They are retried in turn, with a pause that
     /// grows to 15 minutes. A [`Snapshot`](crate::Snapshot) counts none.
     pub cut_off: u64,
@@ -66,6 +76,7 @@ impl Status {
 
     fn count(&mut self, part: &DestinationStatus, combine: fn(u64, u64) -> u64) {
         self.records = combine(self.records, part.records);
+        self.waiting_for_user = combine(self.waiting_for_user, part.waiting_for_user);
         self.bytes = combine(self.bytes, part.bytes);
         self.dead_letters = combine(self.dead_letters, part.dead_letters);
         self.dead_letter_bytes = combine(self.dead_letter_bytes, part.dead_letter_bytes);
@@ -86,6 +97,9 @@ impl DestinationStatus {
             bytes: calls.bytes,
             dead_letters: dead.records,
             dead_letter_bytes: dead.bytes,
+            of_principals: store.calls.count(|it| matches!(it, Owner::Principal(_))),
+            of_unknown_user: store.calls.count(|it| it.stored() == Owner::Unknown),
+            waiting_for_user: store.calls.count(|it| it.waits(&store.calls.users)),
             cut_off: 0,
             last_error: last_error.cloned(),
         })

@@ -229,6 +229,11 @@ impl Disk for Folder {
         fs::remove_file(self.path_of(name)?)
     }
 
+    fn rename(&mut self, name: &str, new: &str) -> io::Result<()> {
+        self.forget(name);
+        fs::rename(self.path_of(name)?, self.path.join(new))
+    }
+
     fn sync_folder(&mut self) -> io::Result<()> {
         sync_directory(&self.path)
     }

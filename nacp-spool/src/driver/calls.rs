@@ -92,7 +92,19 @@ impl Calls {
         waiting.push(attempt);
     }
 
-    fn start(&mut self, Attempt { key, id, mut call }: Attempt, fresh: &Headers) {
+    fn start(
+        &mut self,
+        Attempt {
+            key,
+            id,
+            mut call,
+            login,
+        }: Attempt,
+        fresh: &Headers,
+    ) {
+        if let Some(login) = login {
+            internal::set_login(&self.app, &mut call, login);
+        }
         call.headers.extend(fresh.clone());
         call.headers.insert(ID_HEADER.to_owned(), id.to_string());
         let to = call.to.clone();

@@ -3,12 +3,14 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use nacp::{AppId, NApp};
+use nacp::service::DetachedCall;
+use nacp::{AppId, NApp, internal};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use super::turn::{Input, Question, Receipt};
 use crate::engine::Engine;
 use crate::error::{SendError, SpoolError, StorageError};
+use crate::owner::Owner;
 use crate::record::{CallId, Destination};
 use crate::status::Depth;
 
@@ -60,8 +62,18 @@ impl Handle {
         &self.state
     }
 
+    /// Returns whose a call is, unless the spool is closed. By the next turn, the app may have forgotten the previous user.
+    pub(crate) fn owner_of(&self, to: &Destination, call: &DetachedCall) -> Option<Owner> {
+        let app = self.inbox.lock().app.clone()?;
+        Some(Owner::of(&app, to, internal::login_of(&app, call)))
+    }
+
     /// Queues the record at the first poll, without a wait that could reorder concurrent sends.
-    pub(crate) async fn send(&self, to: Destination, body: Vec<u8>) -> Result<CallId, SendError> {
+    pub(crate) async fn send(
+        &self,
+        to: (Destination, Owner),
+        body: Vec<u8>,
+    ) -> Result<CallId, SendError> {
         let (ticket, confirmation) = oneshot::channel();
         self.inbox.push(Input::Send(to, body, ticket));
         let mut waiting = Waiting {
@@ -119,20 +131,30 @@ impl Drop for Waiting<'_> {
 }
 
 /// The inputs that the task has not taken yet. Each send in it has a future that waits, or is about to be discarded.
-#[derive(Default)]
 pub(super) struct Inbox {
     queue: Mutex<Queue>,
     changed: Notify,
 }
 
-#[derive(Default)]
 struct Queue {
     inputs: Vec<Input>,
     has_cancelled: bool,
-    is_closed: bool,
+    /// `None` once it is closed, so that a closed spool does not keep its app alive.
+    app: Option<NApp>,
 }
 
 impl Inbox {
+    pub(super) fn new(app: NApp) -> Self {
+        Self {
+            queue: Mutex::new(Queue {
+                inputs: Vec::new(),
+                has_cancelled: false,
+                app: Some(app),
+            }),
+            changed: Notify::new(),
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Queue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -140,7 +162,7 @@ impl Inbox {
     /// Once closed, it drops the input, which fails what waits for it.
     fn push(&self, input: Input) {
         let mut queue = self.lock();
-        if queue.is_closed {
+        if queue.app.is_none() {
             return;
         }
         let inputs = &mut queue.inputs;
@@ -157,7 +179,8 @@ impl Inbox {
     }
 
     pub(super) fn close(&self) {
-        self.lock().is_closed = true;
+        // Dropped after the lock, since it may be the app's last handle.
+        let _app = self.lock().app.take();
         self.changed.notify_one();
     }
 
@@ -166,13 +189,13 @@ impl Inbox {
         let mut queue = self.lock();
         inputs.append(&mut std::mem::take(&mut queue.inputs));
         inputs.extend(std::mem::take(&mut queue.has_cancelled).then_some(Input::Cancelled));
-        queue.is_closed
+        queue.app.is_none()
     }
 
     /// Waits until there is something to take.
     pub(super) async fn changed(&self) {
         let is_idle =
-            |queue: &Queue| queue.inputs.is_empty() && !queue.has_cancelled && !queue.is_closed;
+            |queue: &Queue| queue.inputs.is_empty() && !queue.has_cancelled && queue.app.is_some();
         while is_idle(&self.lock()) {
             self.changed.notified().await;
         }

@@ -6,12 +6,13 @@ use nacp::AppId;
 use crate::status::Status;
 
 const REPORTS: &str = "nacp_spool_reports_total";
-const REASONS: [&str; 7] = [
+const REASONS: [&str; 8] = [
     "dead-letter",
     "evicted",
     "damaged",
     "torn",
     "full",
+    "other-user",
     "storage",
     "retry",
 ];
@@ -19,7 +20,7 @@ const REASONS: [&str; 7] = [
 pub(super) struct Metrics {
     labels: [Label; 2],
     /// The gauges are looked up only when one changes.
-    published: Option<[u64; 5]>,
+    published: Option<[u64; 6]>,
 }
 
 impl Metrics {
@@ -29,6 +30,10 @@ impl Metrics {
             "Spooled calls that wait or are in flight."
         );
         describe_gauge!("nacp_spool_bytes", Unit::Bytes, "Size of those calls.");
+        describe_gauge!(
+            "nacp_spool_waiting_for_user",
+            "Spooled calls that wait for another user."
+        );
         describe_gauge!("nacp_spool_dead_letters", "Stored dead letters.");
         describe_gauge!(
             "nacp_spool_dead_letter_bytes",
@@ -64,6 +69,7 @@ impl Metrics {
         let gauges = [
             ("nacp_spool_records", status.records),
             ("nacp_spool_bytes", status.bytes),
+            ("nacp_spool_waiting_for_user", status.waiting_for_user),
             ("nacp_spool_dead_letters", status.dead_letters),
             ("nacp_spool_dead_letter_bytes", status.dead_letter_bytes),
             // An open counts its losses before the first scrape, so only a value that outlasts the restart shows an increase.

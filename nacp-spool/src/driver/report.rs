@@ -40,13 +40,14 @@ pub struct Warning {
     /// | `damaged` | Records could not be read back, or their file has vanished. They are lost. A power cut can also leave such a gap among sends that had not returned. |
     /// | `torn` | At the open, a file ended in an incomplete record. That is usual after a power cut. |
     /// | `full` | Sends have begun to wait for room, or to be refused. It is repeated once the destination has been half empty. |
+    /// | `other-user` | Records wait, because the destination knows the app as another user than theirs. |
     /// | `storage` | The disk has failed. |
     pub reason: String,
     /// The spool's path.
     pub path: String,
     /// The [`Destination`], if one is concerned and known.
     pub destination: Option<String>,
-    /// The number of evicted or damaged records, or of torn files. Otherwise 1.
+    /// The number of evicted, damaged or waiting records, or of torn files. Otherwise 1.
     pub count: u64,
     /// The id of the dead letter.
     pub id: Option<String>,
@@ -88,9 +89,11 @@ impl Reporter {
             Notice::DeadLetter(id, error) => (Some(id.to_string()), Some(error.to_string())),
             Notice::Retrying(error) => (None, Some(error.to_string())),
             Notice::Storage(error) => (None, Some(error.to_string())),
-            Notice::Evicted(_) | Notice::Damaged(_) | Notice::Torn(_) | Notice::Full => {
-                (None, None)
-            }
+            Notice::Evicted(_)
+            | Notice::Damaged(_)
+            | Notice::Torn(_)
+            | Notice::Full
+            | Notice::Waiting(_) => (None, None),
         };
         let warning = Warning {
             reason: reason.to_owned(),
@@ -144,6 +147,12 @@ const fn describe(notice: &Notice) -> (&'static str, &'static str, u64) {
         Notice::Damaged(count) => ("damaged", "the spool has skipped damaged records", count),
         Notice::Torn(count) => ("torn", "the spool has discarded an incomplete write", count),
         Notice::Full => ("full", "the spool is full, so sends wait or are refused", 1),
+        Notice::Waiting(count) => (
+            "other-user",
+            "spooled calls wait, because they were made by another user, or before the user was known: if they belong to the device, \
+             open the spool with `.any_user()`",
+            count,
+        ),
         Notice::Storage(_) => ("storage", "the spool's disk has failed", 1),
         Notice::Retrying(_) => ("retry", "a spooled call has failed, and will be retried", 1),
     }

@@ -4,7 +4,7 @@ use std::iter;
 use std::path::Path;
 use std::time::Instant;
 
-use nacp::AppId;
+use nacp::{AppId, NApp};
 use tokio::sync::oneshot;
 
 use crate::config::Config;
@@ -14,6 +14,7 @@ use crate::effect::{AttemptKey, Effect, Outcome, Ticket};
 use crate::engine::Engine;
 use crate::error::{OpenErrorKind, SendError, StorageError};
 use crate::log::check_format;
+use crate::owner::Owner;
 use crate::record::{CallId, Destination};
 use crate::schedule::Queued;
 use crate::status::Changes;
@@ -39,7 +40,7 @@ pub(super) type Question = Box<dyn FnOnce(&mut Engine<Receipt>, Instant) -> Repl
 pub(super) type Reply = Box<dyn FnOnce() + Send>;
 
 pub(super) enum Input {
-    Send(Destination, Vec<u8>, Confirmation),
+    Send((Destination, Owner), Vec<u8>, Confirmation),
     Ask(Question),
     Outcome(Outcome),
     /// The unacknowledged bytes on the way to a lane's destination.
@@ -70,6 +71,7 @@ pub(super) struct Core {
 impl Core {
     pub(super) fn open(
         now: Instant,
+        app: NApp,
         path: &Path,
         config: Config,
     ) -> Result<Box<Self>, OpenErrorKind> {
@@ -80,7 +82,7 @@ impl Core {
         folder.lock()?;
         let seed = getrandom::u64().map_err(|error| StorageError::of(error.into()))?;
         Ok(Box::new(Self {
-            engine: Engine::open(now, Box::new(folder), config, seed)?,
+            engine: Engine::open(now, Box::new(folder), Box::new(app), config, seed)?,
             is_closed: false,
         }))
     }

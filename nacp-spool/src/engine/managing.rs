@@ -49,11 +49,12 @@ impl<T: Ticket> Engine<T> {
         Ok(count)
     }
 
-    /// Deletes a destination's records and dead letters, and returns their number.
+    /// Deletes a destination's records and dead letters, or only the records that wait for another user. Returns their number.
     pub(crate) fn purge(
         &mut self,
         now: Instant,
         destination: &Destination,
+        only_waiting: bool,
     ) -> Result<u64, StorageError> {
         self.schedule_save(now);
         let Some(lane) = self
@@ -63,9 +64,14 @@ impl<T: Ticket> Engine<T> {
         else {
             return Ok(0);
         };
+        // The user may have returned since the last turn. The save below stores the owners.
+        lane.follow_user(&mut self.cx);
         let store = lane.store_mut();
-        let count = store.calls.clear() + store.dead.clear();
-        self.cx.effects.push_back(Effect::Recall(store.number()));
+        let mut count = store.calls.clear(only_waiting);
+        if !only_waiting {
+            count += store.dead.clear(false);
+            self.cx.effects.push_back(Effect::Recall(store.number()));
+        }
         store.save(&mut self.cx.volume, false).map(|()| count)
     }
 
@@ -96,6 +102,7 @@ impl<T: Ticket> Engine<T> {
             bytes: 4 << 20,
         };
         let count = self.lanes.touch(target).map_or(Ok(0), |target| {
+            target.expect_pending();
             let target = (target.store_mut(), to);
             source
                 .store_mut()

@@ -2,18 +2,21 @@
 
 use std::collections::VecDeque;
 
+use nacp::internal::Login;
+
 use super::Context;
 use crate::config::{Config, Overflow};
 use crate::effect::{Effect, Notice, Ticket};
 use crate::error::{SendError, StorageError};
 use crate::log::{Load, Queue, Store, stored_len};
+use crate::owner::Owner;
 use crate::record::Destination;
 
 /// Bounds what an eviction reads at a time.
 const EVICTION_BYTES: u64 = 1 << 20;
 
 pub(super) struct Admission<T> {
-    waiting: VecDeque<(Vec<u8>, T)>,
+    waiting: VecDeque<(Owner, Vec<u8>, T)>,
     /// Whether [`Notice::Full`] has been given since a send last found the store at most half full.
     has_warned: bool,
 }
@@ -30,12 +33,21 @@ impl<T: Ticket> Admission<T> {
         self.waiting.is_empty()
     }
 
-    pub(super) fn push(&mut self, body: Vec<u8>, ticket: T) {
+    pub(super) fn push(&mut self, owner: Owner, body: Vec<u8>, ticket: T) {
         // So sends that time out, one after another, take no more memory than those that still wait.
         if self.waiting.len() == self.waiting.capacity() {
-            self.waiting.retain(|(_, ticket)| !ticket.is_cancelled());
+            self.waiting.retain(|(.., ticket)| !ticket.is_cancelled());
         }
-        self.waiting.push_back((body, ticket));
+        self.waiting.push_back((owner, body, ticket));
+    }
+
+    /// Replaces the pending owners.
+    pub(super) fn resolve(&mut self, mut owner_of: impl FnMut(Login) -> Owner) {
+        for (owner, ..) in &mut self.waiting {
+            if let Owner::Pending(login) = *owner {
+                *owner = owner_of(login);
+            }
+        }
     }
 
     pub(super) fn run(
@@ -46,14 +58,17 @@ impl<T: Ticket> Admission<T> {
     ) -> Option<Result<(), StorageError>> {
         let mut result = None;
         loop {
-            let (bodies, tickets) = self.take(cx, destination, store.load());
+            let (owner, bodies, tickets) = self.take(cx, destination, store.load());
             if bodies.is_empty() {
                 return result;
             }
             let (mut rest, must_sync) = (&bodies[..], cx.config.sync_interval.is_none());
             let bytes: u64 = bodies.iter().map(|body| stored_len(body)).sum();
-            let appended = (cx.volume.fit_reserve(store.load().bytes + bytes))
-                .and_then(|()| store.calls.append(&mut cx.volume, &mut rest, must_sync));
+            let appended = (cx.volume.fit_reserve(store.load().bytes + bytes)).and_then(|()| {
+                store
+                    .calls
+                    .append(&mut cx.volume, owner, &mut rest, must_sync)
+            });
             let stored = bodies.len() - rest.len();
             for (index, ticket) in tickets.into_iter().enumerate() {
                 let result = if index < stored { &Ok(()) } else { &appended };
@@ -69,15 +84,17 @@ impl<T: Ticket> Admission<T> {
         }
     }
 
-    /// Takes the sends that may be stored, in order, and refuses those that must be.
+    /// Takes the sends that may be stored, in order and as far as they have one owner, and refuses those that must be.
     fn take(
         &mut self,
         cx: &mut Context<T>,
         destination: &Destination,
         mut load: Load,
-    ) -> (Vec<Vec<u8>>, Vec<T>) {
-        let (mut bodies, mut tickets) = (Vec::new(), Vec::new());
-        while let Some((body, ticket)) = self.waiting.pop_front() {
+    ) -> (Owner, Vec<Vec<u8>>, Vec<T>) {
+        let (mut common, mut bodies, mut tickets) = (Owner::Unknown, Vec::new(), Vec::new());
+        while let Some((owner, body, ticket)) =
+            (self.waiting).pop_front_if(|it| bodies.is_empty() || it.0 == common)
+        {
             if ticket.is_cancelled() {
                 continue;
             }
@@ -85,7 +102,7 @@ impl<T: Ticket> Admission<T> {
             let after = load + Load { records: 1, bytes };
             if is_within(&cx.config, after) || cx.config.overflow == Overflow::Evict {
                 self.has_warned &= !is_within_half(&cx.config, load);
-                load = after;
+                (load, common) = (after, owner);
                 bodies.push(body);
                 tickets.push(ticket);
                 continue;
@@ -94,16 +111,16 @@ impl<T: Ticket> Admission<T> {
                 cx.notify(Some(destination), Notice::Full);
             }
             if cx.config.overflow == Overflow::Wait {
-                self.waiting.push_front((body, ticket));
+                self.waiting.push_front((owner, body, ticket));
                 break;
             }
             (cx.effects).push_back(Effect::Settle(ticket, Err(SendError::Full)));
         }
-        (bodies, tickets)
+        (common, bodies, tickets)
     }
 
     pub(super) fn close(&mut self, cx: &mut Context<T>) {
-        let tickets = self.waiting.drain(..).map(|(_, ticket)| ticket);
+        let tickets = self.waiting.drain(..).map(|(.., ticket)| ticket);
         (cx.effects).extend(tickets.map(|it| Effect::Settle(it, Err(SendError::Closed))));
     }
 }

@@ -3,6 +3,7 @@
 use super::load::Load;
 use super::place::Place;
 use crate::error::StorageError;
+use crate::owner::Owner;
 use crate::record::Record;
 
 /// A record that has been read from a queue.
@@ -11,13 +12,19 @@ pub(crate) struct Entry {
     pub(crate) place: Place,
     /// Its bytes, as the caps count them.
     pub(crate) len: u32,
+    pub(crate) owner: Owner,
     pub(crate) record: Record,
 }
 
 impl Entry {
-    pub(super) fn new(place: Place, frame_len: u32, record: Record) -> Self {
+    pub(super) fn new(place: Place, frame_len: u32, owner: Owner, record: Record) -> Self {
         let len = frame_len.saturating_sub(record.error_len());
-        Self { place, len, record }
+        Self {
+            place,
+            len,
+            owner,
+            record,
+        }
     }
 }
 

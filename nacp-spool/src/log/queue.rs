@@ -1,6 +1,8 @@
 //! A sequence of segments. Its memory grows with their number, not with that of the records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
+
+use nacp::internal::{KnownUser, Login};
 
 use super::batch::Batch;
 use super::load::Load;
@@ -9,6 +11,7 @@ use super::place::{Place, Span};
 use super::segment::Segment;
 use super::volume::Volume;
 use crate::error::StorageError;
+use crate::owner::Owner;
 
 #[derive(Debug)]
 pub(crate) struct Queue {
@@ -23,6 +26,8 @@ pub(crate) struct Queue {
     damaged: u64,
     /// Its part of the volume's tally.
     tallied: u64,
+    /// As whom the destination knows the app. The segments of other users wait.
+    pub(crate) users: Vec<KnownUser>,
 }
 
 impl Queue {
@@ -36,12 +41,15 @@ impl Queue {
             unsaved_removals: 0,
             damaged: 0,
             tallied: 0,
+            users: Vec::new(),
         }
     }
 
     pub(super) fn insert(&mut self, key: Key, segment: Segment) {
-        self.load = self.load + segment.live();
-        self.segments.insert(key, segment);
+        // Where a rename is not atomic, a file can have two names.
+        if let btree_map::Entry::Vacant(vacant) = self.segments.entry(key) {
+            self.load = self.load + vacant.insert(segment).live();
+        }
     }
 
     pub(super) fn absorb(&mut self, mut other: Self) {
@@ -61,6 +69,37 @@ impl Queue {
 
     pub(crate) const fn load(&self) -> Load {
         self.load
+    }
+
+    /// Counts the records of the owners that match.
+    pub(crate) fn count(&self, matches: impl Fn(Owner) -> bool) -> u64 {
+        let segments = self.segments.values().filter(|it| matches(it.owner));
+        segments.map(|segment| segment.live().records).sum()
+    }
+
+    /// Returns whether a place is in a segment that waits for another user.
+    pub(crate) fn waits(&self, place: Place) -> bool {
+        let segment = self.segments.get(&place.segment);
+        segment.is_some_and(|segment| segment.owner.waits(&self.users))
+    }
+
+    /// Returns the first place of each segment with records that wait for another user.
+    pub(crate) fn waiting_segments(&self) -> Vec<Place> {
+        let live = self.segments.values().filter(|it| it.live().records > 0);
+        let waiting = live.filter(|it| it.owner.waits(&self.users));
+        waiting.map(|segment| segment.span().start).collect()
+    }
+
+    /// Replaces the pending owners. Returns whether that must be saved.
+    pub(crate) fn resolve(&mut self, mut owner_of: impl FnMut(Login) -> Owner) -> bool {
+        let mut is_changed = false;
+        for segment in self.segments.values_mut() {
+            if let Owner::Pending(login) = segment.owner {
+                segment.owner = owner_of(login);
+                is_changed |= segment.owner.stored() != Owner::Unknown;
+            }
+        }
+        is_changed
     }
 
     pub(super) fn file_bytes(&self) -> u64 {
@@ -107,17 +146,23 @@ impl Queue {
         Place::FIRST..self.last().map_or(Place::FIRST, |last| last.span().end)
     }
 
-    /// Returns the newest live record at or after `from`.
-    pub(crate) fn newest(&self, from: Place) -> Option<Place> {
-        let mut segments = self.segments.range(from.segment..).rev();
-        segments.find_map(|(_, segment)| segment.last_live(from))
+    /// Returns the segments from a place on, without those that wait for another user.
+    fn sendable(&self, from: Place) -> impl DoubleEndedIterator<Item = &Segment> + Clone {
+        let segments = self.segments.range(from.segment..).map(|(_, it)| it);
+        segments.filter(|segment| !segment.owner.waits(&self.users))
     }
 
-    /// Returns a live record at or after `from`, which `draw` chooses. It may miss one.
+    /// Returns the newest record at or after `from` that may be sent.
+    pub(crate) fn newest(&self, from: Place) -> Option<Place> {
+        let mut segments = self.sendable(from).rev();
+        segments.find_map(|segment| segment.last_live(from))
+    }
+
+    /// Returns a record at or after `from` that may be sent, which `draw` chooses. It may miss one.
     pub(crate) fn sample(&self, from: Place, draw: u64) -> Option<Place> {
-        let mut segments = self.segments.range(from.segment..);
+        let mut segments = self.sendable(from);
         let index = ((draw >> 32) * segments.clone().count() as u64) >> 32;
-        segments.nth(index as usize)?.1.any_live(from, draw as u32)
+        segments.nth(index as usize)?.any_live(from, draw as u32)
     }
 
     pub(crate) fn has_unsynced_records(&self) -> bool {
@@ -128,15 +173,18 @@ impl Queue {
     pub(crate) fn append(
         &mut self,
         volume: &mut Volume,
+        owner: Owner,
         bodies: &mut &[Vec<u8>],
         must_sync: bool,
     ) -> Result<(), StorageError> {
         while !bodies.is_empty() {
             let limit = volume.segment_limit(self.kind);
             let last = self.segments.values_mut().next_back();
-            let room = last.as_ref().map_or(0, |it| it.room_for(bodies, limit));
+            let room = last
+                .as_ref()
+                .map_or(0, |it| it.room_for(owner, bodies, limit));
             let Some(last) = last.filter(|_| room > 0) else {
-                self.add_segment(volume)?;
+                self.add_segment(volume, owner)?;
                 continue;
             };
             let before = last.live();
@@ -147,7 +195,7 @@ impl Queue {
         Ok(())
     }
 
-    fn add_segment(&mut self, volume: &mut Volume) -> Result<(), StorageError> {
+    fn add_segment(&mut self, volume: &mut Volume, owner: Owner) -> Result<(), StorageError> {
         // So only the last segment can have unsynced records. One that has lost its name has failed a send already.
         match self.sync(volume) {
             Err(error) if error.is_not_found() => {}
@@ -158,6 +206,7 @@ impl Queue {
         let name = SegmentName {
             store: self.store,
             key: Key { number, salt },
+            owner,
             kind: self.kind,
         };
         self.insert(name.key, Segment::create(volume, name)?);
@@ -184,7 +233,27 @@ impl Queue {
         span: Span,
         limit: Load,
     ) -> Result<Batch, StorageError> {
-        let is_from_head = span.start <= self.head;
+        self.read_for(volume, span, limit, false)
+    }
+
+    /// As [`read`](Self::read), but passes the records that wait for another user, without reading them.
+    pub(crate) fn read_sendable(
+        &mut self,
+        volume: &mut Volume,
+        span: Span,
+        limit: Load,
+    ) -> Result<Batch, StorageError> {
+        self.read_for(volume, span, limit, true)
+    }
+
+    fn read_for(
+        &mut self,
+        volume: &mut Volume,
+        span: Span,
+        limit: Load,
+        passes_waiting: bool,
+    ) -> Result<Batch, StorageError> {
+        let mut is_from_head = span.start <= self.head;
         let span = span.start.max(self.head)..span.end;
         let mut batch = Batch::new(span.end, limit);
         if span.is_empty() {
@@ -192,6 +261,10 @@ impl Queue {
         }
         let keys = span.start.segment..=span.end.segment;
         for (_, segment) in self.segments.range_mut(keys) {
+            if passes_waiting && segment.owner.waits(&self.users) {
+                is_from_head = false;
+                continue;
+            }
             let before = segment.live();
             self.damaged += segment.read(volume.disk(), &span, &mut batch)?;
             self.load = self.load + segment.live() - before;
@@ -262,7 +335,7 @@ impl Queue {
             let is_reused = keeps_open && segment.is_open() && segment.used() < MAX_REUSED;
             let stays = segment.live().records > 0 || is_reused || segment.unread_end().is_some();
             let step = match stays {
-                true => segment.save(volume.disk()),
+                true => segment.save(volume.disk()).and(segment.save_owner(volume)),
                 false => segment.delete(volume),
             };
             stays | step.map_err(|error| result = Err(error)).is_err()
@@ -271,12 +344,16 @@ impl Queue {
         volume.save_marker().and(synced).and(result)
     }
 
-    /// Removes all records in memory, without reading them. Returns their number.
-    pub(crate) fn clear(&mut self) -> u64 {
+    /// Removes all records, or those that wait for another user, in memory and without reading them. Returns their number.
+    pub(crate) fn clear(&mut self, only_waiting: bool) -> u64 {
+        let before = self.load.records;
         for segment in self.segments.values_mut() {
-            segment.remove(0..segment.span().end.index, 0);
+            if !only_waiting || segment.owner.waits(&self.users) {
+                self.load = self.load - segment.live();
+                segment.remove(0..segment.span().end.index, 0);
+            }
         }
-        std::mem::take(&mut self.load).records
+        before - self.load.records
     }
 
     /// Makes the next save record where the queue ends.

@@ -6,13 +6,14 @@ use super::batch::{Batch, Entry};
 use super::frame::{Head, stored_len};
 use super::load::Load;
 use super::marks::{MAX_RECORDS, Marks};
-use super::names::{Key, SegmentName};
+use super::names::SegmentName;
 use super::place::{Place, Span};
 use super::scanner::Scanner;
 use super::slots::{SLOTS_BYTES, Slots};
 use super::volume::Volume;
 use crate::disk::Disk;
 use crate::error::StorageError;
+use crate::owner::Owner;
 use crate::record::Record;
 
 /// Zeros are written ahead of the records, by at most so many bytes. A sync then writes no metadata, so it is faster and wears less.
@@ -27,7 +28,10 @@ const MAX_UNSAVED: u32 = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Segment {
     name: String,
-    key: Key,
+    /// The parts of `name`.
+    parts: SegmentName,
+    /// That of all its records. Once it is known, the next save renames the file.
+    pub(super) owner: Owner,
     marks: Marks,
     slots: Slots,
     has_unsaved_marks: bool,
@@ -65,7 +69,8 @@ impl Segment {
     fn new(name: SegmentName, len: u32) -> Self {
         Self {
             name: name.to_string(),
-            key: name.key,
+            parts: name,
+            owner: name.owner,
             marks: Marks::new(),
             slots: Slots::default(),
             has_unsaved_marks: false,
@@ -119,7 +124,7 @@ impl Segment {
     }
 
     const fn salt(&self) -> u32 {
-        self.key.salt
+        self.parts.key.salt
     }
 
     pub(super) const fn live(&self) -> Load {
@@ -162,7 +167,7 @@ impl Segment {
     }
 
     const fn place(&self, index: u16, offset: u32) -> Place {
-        Place::new(self.key, index, offset)
+        Place::new(self.parts.key, index, offset)
     }
 
     pub(super) const fn span(&self) -> Span {
@@ -187,10 +192,10 @@ impl Segment {
         from.max(self.span().start).index..self.marks.count()
     }
 
-    /// Returns how many of the records fit. An empty segment takes one of any size.
-    pub(super) fn room_for(&self, bodies: &[Vec<u8>], limit: u32) -> usize {
-        let mut used = self.used();
-        let indexes = (self.marks.count()..MAX_RECORDS).filter(|_| self.is_open);
+    /// Returns how many of an owner's records fit. An empty segment takes one of any size.
+    pub(super) fn room_for(&self, owner: Owner, bodies: &[Vec<u8>], limit: u32) -> usize {
+        let (mut used, is_own) = (self.used(), owner == self.owner && self.is_named());
+        let indexes = (self.marks.count()..MAX_RECORDS).filter(|_| self.is_open && is_own);
         let fits = |(index, body): &(u16, &Vec<u8>)| {
             used += stored_len(body);
             *index == 0 || used <= limit.into()
@@ -334,6 +339,30 @@ impl Segment {
         Ok(())
     }
 
+    /// Returns whether the file's name has its owner.
+    fn is_named(&self) -> bool {
+        self.parts.owner.stored() == self.owner.stored()
+    }
+
+    /// Stores an owner that has become known. That is durable once the folder is synced.
+    pub(super) fn save_owner(&mut self, volume: &mut Volume) -> Result<(), StorageError> {
+        if self.is_named() {
+            return Ok(());
+        }
+        let owner = self.owner;
+        let parts = SegmentName {
+            owner,
+            ..self.parts
+        };
+        let (name, synced) = (parts.to_string(), self.sync(volume.disk()));
+        match synced.and_then(|()| volume.rename(&self.name, &name)) {
+            Err(error) if error.is_not_found() => self.is_open = false,
+            renamed => renamed?,
+        }
+        (self.name, self.parts) = (name, parts);
+        Ok(())
+    }
+
     pub(super) fn delete(&self, volume: &mut Volume) -> Result<(), StorageError> {
         volume.remove(&self.name)
     }
@@ -382,7 +411,9 @@ impl Segment {
                     at = self.place(head.index + 1, head.offset + head.len);
                     if head.index == live {
                         match scanner.body(&head)?.and_then(Record::decode) {
-                            Some(record) => batch.push(Entry::new(found, head.len, record)),
+                            Some(record) => {
+                                batch.push(Entry::new(found, head.len, self.owner, record))
+                            }
                             None => gap.end = at,
                         }
                     }

@@ -257,11 +257,17 @@ impl Store {
             let added: u64 = entries.iter().map(|it| u64::from(it.len)).sum();
             volume.keep_for_retries(self.dead.load().bytes + added);
         }
-        let bodies: Vec<_> = entries.iter().map(|it| it.record.encode()).collect();
-        let mut rest = &bodies[..];
-        let target = self.queue(to);
-        let copied = volume.with_reserve(to, |volume| target.append(volume, &mut rest, true));
-        (entries.len() - rest.len(), copied)
+        let (target, mut count) = (self.queue(to), 0);
+        let mut runs = entries.chunk_by(|a, b| a.owner == b.owner);
+        let copied = runs.try_for_each(|run| {
+            let bodies: Vec<_> = run.iter().map(|it| it.record.encode()).collect();
+            let (owner, mut rest) = (run[0].owner, &bodies[..]);
+            let append = |volume: &mut Volume| target.append(volume, owner, &mut rest, true);
+            let copied = volume.with_reserve(to, append);
+            count += run.len() - rest.len();
+            copied
+        });
+        (count, copied)
     }
 
     /// Makes the oldest dead letters, or else records, the newest of `target`, for its app. Returns their number, which is zero only if

@@ -2,7 +2,7 @@
 
 use bytes::{Buf as _, BufMut as _};
 
-use super::names::{Kind, MARKER, RESERVE, SegmentName};
+use super::names::{FIRST_MARKER, Kind, MARKER, RESERVE, SegmentName};
 use super::slots::{SLOTS_BYTES, Slots};
 use crate::config::Config;
 use crate::disk::Disk;
@@ -29,10 +29,12 @@ pub(crate) struct Volume {
     min_reserve: u64,
     /// The part of the reserve that new dead letters must leave for their retry.
     kept: u64,
-    /// Whether a file has been removed since the folder was synced.
+    /// Whether a file has been removed or renamed since the folder was synced.
     has_unsynced_removal: bool,
     /// `None` until the marker has its full length.
     marker: Option<Slots>,
+    /// Whether the marker still has the name of format 1.
+    is_first_format: bool,
     pub(crate) losses: Losses,
     /// The files hold at least so many records and dead letters. An open that finds fewer knows that some have vanished.
     tally: u64,
@@ -49,8 +51,14 @@ impl Volume {
     ) -> Result<Self, StorageError> {
         let len_of = |name: &str| Some(files.iter().find(|file| file.0 == name)?.1);
         let (mut marker, mut losses, mut tally) = (None, Losses::default(), 0);
-        if len_of(MARKER) == Some(SLOTS_BYTES.into()) {
-            let (slots, value) = Slots::load(&mut *disk, MARKER, MARKER_SALT)?;
+        let is_first_format = len_of(MARKER).is_none() && len_of(FIRST_MARKER).is_some();
+        let name = if is_first_format {
+            FIRST_MARKER
+        } else {
+            MARKER
+        };
+        if len_of(name) == Some(SLOTS_BYTES.into()) {
+            let (slots, value) = Slots::load(&mut *disk, name, MARKER_SALT)?;
             let mut value = &value[..];
             losses.evicted = value.try_get_u64_le().unwrap_or_default();
             losses.damaged = value.try_get_u64_le().unwrap_or_default();
@@ -69,6 +77,7 @@ impl Volume {
             kept: 0,
             has_unsynced_removal: false,
             marker,
+            is_first_format,
             losses,
             tally: 0,
             saved: Some((losses, tally)),
@@ -77,6 +86,10 @@ impl Volume {
 
     /// Marks the folder as a spool, and makes durable what a killed process has created or removed in it.
     pub(crate) fn claim(&mut self) -> Result<(), StorageError> {
+        // A reader of format 1 would miss the segments that have an owner, so it must refuse the folder.
+        if std::mem::take(&mut self.is_first_format) {
+            self.rename(FIRST_MARKER, MARKER)?;
+        }
         if self.marker.is_none() {
             self.disk.create(MARKER).map_err(StorageError::of)?;
             self.fill(MARKER, SLOTS_BYTES)?;
@@ -143,7 +156,12 @@ impl Volume {
         }
     }
 
-    /// Keeps a power cut from bringing back removed files, whose records would be repeated.
+    pub(super) fn rename(&mut self, name: &str, new: &str) -> Result<(), StorageError> {
+        self.has_unsynced_removal = true;
+        self.disk.rename(name, new).map_err(StorageError::of)
+    }
+
+    /// Keeps a power cut from bringing back removed files, whose records would be repeated, or from undoing a rename.
     pub(super) fn sync_removals(&mut self) -> Result<(), StorageError> {
         match self.has_unsynced_removal {
             true => self.sync_folder(),

@@ -182,7 +182,7 @@ impl Health {
             Verdict::Failed | Verdict::Unanswered => *failures = failures.saturating_add(1),
             Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders => {}
             // It says nothing of the other records.
-            Verdict::CutOff => return,
+            Verdict::CutOff | Verdict::OtherUser => return,
         }
         self.last_failure = Some(verdict);
     }

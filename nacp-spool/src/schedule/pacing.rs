@@ -129,7 +129,8 @@ impl Pacer {
             | Verdict::Interrupted
             | Verdict::Unreachable
             | Verdict::NoHeaders
-            | Verdict::CutOff => {}
+            | Verdict::CutOff
+            | Verdict::OtherUser => {}
         }
     }
 

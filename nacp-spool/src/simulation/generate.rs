@@ -202,7 +202,7 @@ fn damage_slot(world: &mut World) {
         bytes.get_mut(at).into_iter().for_each(|it| *it ^= 1)
     });
     world.oracle.has_had_disk_fault = true;
-    world.oracle.may_have_lost_tally |= name == "nacp-spool-1";
+    world.oracle.may_have_lost_tally |= name == "nacp-spool-2";
     world.has_hidden_records = true;
 }
 

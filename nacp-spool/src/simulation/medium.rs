@@ -59,7 +59,8 @@ pub(super) struct State {
     files: BTreeMap<u64, File>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
-    unsynced_names: Vec<(String, Option<u64>)>,
+    /// A name, its file unless it is removed, and the name that it replaces in the same step.
+    unsynced_names: Vec<(String, Option<u64>, Option<String>)>,
     pub(super) faults: Faults,
     /// The changes and syncs so far.
     pub(super) operations: u64,
@@ -113,7 +114,10 @@ impl State {
     }
 
     fn commit_names(&mut self) {
-        for (name, file) in self.unsynced_names.drain(..) {
+        for (name, file, old) in self.unsynced_names.drain(..) {
+            if let Some(old) = old {
+                self.durable_names.remove(&old);
+            }
             match file {
                 Some(file) => self.durable_names.insert(name, file),
                 None => self.durable_names.remove(&name),
@@ -152,9 +156,10 @@ impl State {
 
     /// Deletes a file behind the spool's back.
     pub(super) fn delete(&mut self, name: &str) {
-        self.names.remove(name);
-        self.durable_names.remove(name);
-        self.unsynced_names.retain(|(other, _)| other != name);
+        let id = self.names.remove(name);
+        (self.durable_names).retain(|other, file| other != name && Some(*file) != id);
+        (self.unsynced_names)
+            .retain(|(other, file, _)| other != name && (id.is_none() || *file != id));
     }
 
     fn file(&mut self, name: &str) -> io::Result<&mut File> {
@@ -236,7 +241,7 @@ impl Disk for Medium {
         let id = state.operations;
         state.files.insert(id, File::default());
         state.names.insert(name.to_owned(), id);
-        state.unsynced_names.push((name.to_owned(), Some(id)));
+        state.unsynced_names.push((name.to_owned(), Some(id), None));
         Ok(())
     }
 
@@ -316,7 +321,16 @@ impl Disk for Medium {
         let mut state = self.state();
         state.begin_operation()?;
         state.names.remove(name).ok_or(ErrorKind::NotFound)?;
-        state.unsynced_names.push((name.to_owned(), None));
+        state.unsynced_names.push((name.to_owned(), None, None));
+        Ok(())
+    }
+
+    fn rename(&mut self, name: &str, new: &str) -> io::Result<()> {
+        let mut state = self.state();
+        state.begin_operation()?;
+        let id = state.names.remove(name).ok_or(ErrorKind::NotFound)?;
+        state.names.insert(new.to_owned(), id);
+        (state.unsynced_names).push((new.to_owned(), Some(id), Some(name.to_owned())));
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nacp::AppId;
+use nacp::internal::{KnownUser, Login};
 
 use super::medium::Medium;
 use crate::config::{Config, Overflow};
@@ -24,6 +25,11 @@ pub(super) const MAIN_METHOD: &str = "report";
 struct Sent {
     record: Record,
     to: Destination,
+    /// The login in which it was made, and who was logged in.
+    login: Login,
+    user: KnownUser,
+    /// Whether its destination has named that user, before the login or the process ended.
+    is_named: bool,
     confirmed: Option<Duration>,
     is_refused: bool,
     /// How many copies the spool may still send.
@@ -39,17 +45,27 @@ struct Sent {
     is_excused: bool,
 }
 
+impl Sent {
+    fn may_run_as(&self, user: KnownUser) -> bool {
+        match self.is_named {
+            true => self.user == user || self.user == KnownUser::App,
+            false => user == KnownUser::App,
+        }
+    }
+}
+
 /// What is known of one destination since the sender's start.
 #[derive(Clone, Default)]
 struct Lane {
     in_flight: BTreeSet<usize>,
     attempts_in_flight: usize,
-    last_first_attempt: Option<usize>,
+    /// By the login of the records, since those of another one may wait.
+    last_first_attempt: BTreeMap<Login, usize>,
     /// The failures since the last success: all, and those of records without an earlier attempt.
     failures: usize,
     first_failures: usize,
     probe: Option<usize>,
-    blocker: Option<usize>,
+    blocker: Option<(usize, Login)>,
 }
 
 #[derive(Clone)]
@@ -64,6 +80,7 @@ pub(super) struct Oracle {
     loss_reports: u64,
     last_storage_error: Option<Duration>,
     has_had_power_cut: bool,
+    pub(super) has_principals: bool,
     pub(super) has_lost_file: bool,
     pub(super) may_miss_a_loss: bool,
     /// Whether a failing disk has kept a tally that is too high.
@@ -90,6 +107,7 @@ impl Oracle {
             loss_reports: 0,
             last_storage_error: None,
             has_had_power_cut: false,
+            has_principals: false,
             has_lost_file: false,
             may_miss_a_loss: false,
             has_had_stale_tally: false,
@@ -124,11 +142,24 @@ impl Oracle {
         }
     }
 
-    pub(super) fn send(&mut self, record: Record) {
+    pub(super) fn send(
+        &mut self,
+        record: Record,
+        (login, user): (Login, KnownUser),
+        is_named: bool,
+    ) {
         self.numbers.insert(record.id, self.sent.len());
         self.sent.push(Sent {
             to: Destination::of(&record.call),
             record,
+            // Without principals no record waits, so all keep one order.
+            login: if self.has_principals {
+                login
+            } else {
+                Login::default()
+            },
+            user,
+            is_named,
             confirmed: None,
             is_refused: false,
             copies: 1,
@@ -139,6 +170,34 @@ impl Oracle {
             is_in_doubt: false,
             is_excused: false,
         });
+    }
+
+    /// A destination has named the user of a login.
+    pub(super) fn confirm(&mut self, to: &Destination, login: Login) {
+        for sent in self.sent.iter_mut().filter(|it| it.to == *to) {
+            sent.is_named |= sent.login == login;
+        }
+    }
+
+    /// The record that has blocked a destination, or is its probe, may now wait.
+    pub(super) fn log_in(&mut self) {
+        for lane in self.lanes.values_mut() {
+            (lane.blocker, lane.probe) = (None, None);
+        }
+    }
+
+    /// A call has reached a handler, which runs it as `user`.
+    pub(super) fn arrive(&mut self, number: usize, user: KnownUser) {
+        let sent = &self.sent[number];
+        assert!(
+            sent.may_run_as(user) || self.config.is_for_any_user,
+            "19.7.3 a record runs as another user: {number}"
+        );
+    }
+
+    /// Returns whether a record must be delivered while `user` is logged in.
+    pub(super) fn is_due(&self, number: usize, user: KnownUser) -> bool {
+        self.sent[number].may_run_as(user) || self.config.is_for_any_user
     }
 
     pub(super) fn settle(
@@ -211,7 +270,9 @@ impl Oracle {
             );
         }
         let can_vanish = config.overflow == Overflow::Evict || !self.damaged.is_empty();
-        if let Some(blocker) = lane.blocker.filter(|_| config.is_ordered && !can_vanish) {
+        let login = sent.login;
+        let blocker = lane.blocker.filter(|(_, of)| *of == login);
+        if let Some((blocker, _)) = blocker.filter(|_| config.is_ordered && !can_vanish) {
             assert!(
                 blocker == number,
                 "19.2.4 a call passes a failed one: {number}"
@@ -220,11 +281,11 @@ impl Oracle {
         let keeps_order = |sent: &Sent| config.is_ordered || sent.record.call.name == MAIN_METHOD;
         if !std::mem::replace(&mut sent.has_attempt, true) && keeps_order(sent) {
             self.first_attempts.insert(number);
-            let is_in_order = lane.last_first_attempt < Some(number);
+            let is_in_order = lane.last_first_attempt.get(&login) < Some(&number);
             assert!(is_in_order, "19.2.1 calls start out of order: {number}");
             // Any attempt during an outage may be a probe ahead.
             if lane.failures < 8 || config.is_ordered {
-                lane.last_first_attempt = Some(number);
+                lane.last_first_attempt.insert(login, number);
             }
             let is_untried = |it: &&Sent| {
                 it.confirmed.is_some() && !it.has_attempt && !it.is_excused && keeps_order(it)
@@ -233,7 +294,7 @@ impl Oracle {
             let has_passed = self.sent[..number]
                 .iter()
                 .filter(is_untried)
-                .any(|it| it.to == *to);
+                .any(|it| it.to == *to && it.login == login);
             if has_passed && !can_vanish {
                 let is_probe = lane.failures >= 8 && !config.is_ordered;
                 assert!(is_probe, "19.2.1 an untried call is passed: {number}");
@@ -263,11 +324,13 @@ impl Oracle {
             Verdict::Dead => {
                 (lane.failures, lane.first_failures, lane.probe) = (lane.failures + 1, 0, None)
             }
-            Verdict::Interrupted | Verdict::Unreachable | Verdict::NoHeaders | Verdict::CutOff => {
-                lane.blocker = Some(number)
-            }
+            Verdict::Interrupted
+            | Verdict::Unreachable
+            | Verdict::NoHeaders
+            | Verdict::CutOff
+            | Verdict::OtherUser => lane.blocker = Some((number, sent.login)),
             Verdict::Failed | Verdict::Unanswered => {
-                lane.blocker = Some(number);
+                lane.blocker = Some((number, sent.login));
                 lane.failures += 1;
                 lane.first_failures += usize::from(is_first);
             }
@@ -313,6 +376,7 @@ impl Oracle {
                 "a dead letter"
             }
             Notice::Full if self.config.overflow == Overflow::Wait => "a wait for room",
+            Notice::Waiting(_) => "a wait for a user",
             Notice::Storage(_) => return self.last_storage_error = Some(now),
             Notice::Full | Notice::Retrying(_) => return,
         };

@@ -7,17 +7,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use nacp::internal::{KnownUser, Login};
 use nacp::service::DetachedCall;
 use nacp::{AppId, Payload};
 use nacp_test_support::dice::Dice;
 
 use super::medium::{Faults, Medium};
+use super::node::Node;
 use super::oracle::{MAIN_METHOD, Oracle};
 use crate::config::Config;
 use crate::dead_letter::DeadLetter;
 use crate::effect::{Attempt, AttemptKey, Effect, Notice, Outcome, Ticket};
 use crate::engine::Engine;
 use crate::error::SendError;
+use crate::owner::{Logins as _, Owner};
 use crate::record::{CallId, Destination, Record};
 use crate::schedule::{Queued, Verdict};
 use crate::status::{Depth, Status};
@@ -104,6 +107,7 @@ impl Ticket for Pending {
 pub(super) struct World {
     pub(super) config: Config,
     pub(super) medium: Medium,
+    pub(super) node: Node,
     pub(super) oracle: Oracle,
     pub(super) dice: Dice,
     engine: Option<Engine<Pending>>,
@@ -125,6 +129,8 @@ pub(super) struct World {
     cuts: BTreeMap<AttemptKey, Duration>,
     /// That of each send's latest attempt.
     timeouts: BTreeMap<usize, Duration>,
+    /// What each send's latest attempt is bound to.
+    bindings: BTreeMap<usize, Option<Login>>,
     /// When each crashed server returns.
     restarts: BTreeMap<usize, Duration>,
     /// Whether the files may hold records that the engine does not know, after a read error at the open or damage to a slot.
@@ -147,6 +153,7 @@ impl World {
             oracle: Oracle::new(config.clone()),
             config,
             medium,
+            node: Node::new(),
             dice: Dice::new(seed),
             engine: None,
             depth: Depth::default(),
@@ -163,6 +170,7 @@ impl World {
             backlog: Vec::new(),
             cuts: BTreeMap::new(),
             timeouts: BTreeMap::new(),
+            bindings: BTreeMap::new(),
             restarts: BTreeMap::new(),
             has_hidden_records: false,
             attempts: Vec::new(),
@@ -212,9 +220,10 @@ impl World {
         if let Some(bad_byte) = faults.bad_byte {
             self.oracle.check_marker(&self.medium, bad_byte);
         }
-        let has_marker = self.medium.state().len_of("nacp-spool-1") == Some(8192);
+        let has_marker = self.medium.state().len_of("nacp-spool-2") == Some(8192);
         let (disk, seed) = (Box::new(self.medium.clone()), self.dice.next());
-        match Engine::open(self.epoch + self.now, disk, self.config.clone(), seed) {
+        let node = Box::new(self.node.clone());
+        match Engine::open(self.epoch + self.now, disk, node, self.config.clone(), seed) {
             Ok(engine) => (self.engine, self.depth) = (Some(engine), Depth::default()),
             Err(error) => {
                 // Neither a bad sector nor a full disk keeps an existing spool from opening, except in strict order.
@@ -248,6 +257,7 @@ impl World {
             }
         }
         self.engine = None;
+        self.node.state().begin_login(true);
         self.responses.clear();
         self.backlog.clear();
         self.cuts.clear();
@@ -301,8 +311,12 @@ impl World {
         self.unsettled.insert(number, Rc::clone(&ticket.1));
         self.sends.push((destination, fate));
         let to = Destination::of(&record.call);
-        engine.handle_send(self.epoch + self.now, to, record.encode(), ticket);
-        self.oracle.send(record);
+        let login = self.node.current();
+        let owner = Owner::of(&self.node, &to, login);
+        let node = self.node.state();
+        let is_named = node.user_at(&to, login).is_some();
+        engine.handle_send(self.epoch + self.now, (to, owner), record.encode(), ticket);
+        self.oracle.send(record, (login, node.user), is_named);
     }
 
     /// Sends records concurrently.
@@ -331,6 +345,7 @@ impl World {
             .filter(|_| was_away && !is_away(server))
         {
             engine.handle_online(&app(destination), false);
+            self.confirm(destination);
             let own = self
                 .backlog
                 .extract_if(.., |(_, number)| self.sends[*number].0 == destination);
@@ -339,6 +354,29 @@ impl World {
                 self.serve(key, number);
             }
             self.turn();
+        }
+    }
+
+    /// Reauthenticates. Every server is offline until it is set up again, and the calls in flight wait for that.
+    pub(super) fn log_in(&mut self, user: KnownUser, destinations: usize) {
+        let mut node = self.node.state();
+        node.user = user;
+        node.begin_login(false);
+        drop(node);
+        self.oracle.log_in();
+        (0..destinations).for_each(|it| self.set_server(it, Server::Offline));
+        for ((_, key), (number, _)) in Vec::from_iter(self.responses.clone()) {
+            self.responses.retain(|(_, other), _| *other != key);
+            self.backlog.retain(|(other, _)| *other != key);
+            self.cuts.remove(&key);
+            self.serve(key, number);
+        }
+    }
+
+    fn confirm(&mut self, destination: usize) {
+        let (to, mut node) = (Destination::App(app(destination)), self.node.state());
+        if node.confirm(to.clone()) {
+            self.oracle.confirm(&to, node.login);
         }
     }
 
@@ -364,7 +402,7 @@ impl World {
                 let steps = iter::repeat_with(|| engine.redirect(now, &source, to).unwrap().0);
                 steps.take_while(|count| *count > 0).sum()
             }
-            None => engine.purge(now, &source).unwrap(),
+            None => engine.purge(now, &source, false).unwrap(),
         };
         self.turn();
         total
@@ -488,8 +526,14 @@ impl World {
                     self.errors
                         .extend(result.err().map(|error| (number, error)));
                 }
-                Effect::Call(Attempt { key, id, mut call }) => {
+                Effect::Call(Attempt {
+                    key,
+                    id,
+                    mut call,
+                    login,
+                }) => {
                     let number = self.oracle.number(id);
+                    self.bindings.insert(number, login);
                     self.timeouts.insert(number, call.timeout.unwrap());
                     call.timeout.take_if(|_| self.uplink.is_some());
                     self.oracle.attempt(&Record::new(id, call));
@@ -550,6 +594,15 @@ impl World {
         if let Server::Sequential(millis) = server {
             self.busy_until = self.busy_until.max(self.now) + Duration::from_millis(millis);
             took += self.busy_until - self.now;
+        }
+        let to = Destination::App(app(*destination));
+        if !matches!(server, Server::Away | Server::Offline | Server::NoHeaders) {
+            let node = self.node.state();
+            if let Some(verdict) = node.refusal(&to, self.bindings[&number]) {
+                self.responses.insert((self.now, key), (number, verdict));
+                return;
+            }
+            self.oracle.arrive(number, node.user);
         }
         let mut verdict = match (server, *fate) {
             (Server::Away, _) => Verdict::Unreachable,

@@ -418,7 +418,7 @@ fn the_records_of_a_deleted_or_zeroed_segment_are_counted_once() {
 #[test]
 fn a_deleted_marker_is_created_again_or_reported_at_the_open() {
     let mut world = waiting(small_config(), 3);
-    world.medium.state().delete("nacp-spool-1");
+    world.medium.state().delete("nacp-spool-2");
     world.restart(Stop::Close);
     let is_reported = |world: &World| {
         world
@@ -427,7 +427,7 @@ fn a_deleted_marker_is_created_again_or_reported_at_the_open() {
             .any(|it| matches!(it, Notice::Storage(_)))
     };
     assert!(!is_reported(&world));
-    world.medium.state().delete("nacp-spool-1");
+    world.medium.state().delete("nacp-spool-2");
     world.restart(Stop::Kill);
     assert!(is_reported(&world));
     assert_eq!(deliver(&mut world), numbers(0..3));
@@ -479,7 +479,7 @@ fn a_steady_sender_does_not_write_the_tally() {
         .state()
         .contents()
         .into_iter()
-        .find(|it| it.0 == "nacp-spool-1");
+        .find(|it| it.0 == "nacp-spool-2");
     assert_eq!(marker.unwrap().1, [0; 8192]);
 }
 
