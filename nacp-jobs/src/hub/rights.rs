@@ -15,7 +15,7 @@ pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
     let (action, owner) = (JobAction::Watch, Some(&record.from));
     scope::is_reached(io, app, record.scope.as_ref())
         && access::allows_by_key(io, app, action, &record.job_key(), owner)
-        || access::allows(io, app, action, record.subject(), false)
+        || access::may_oversee(io, app, action, record.subject())
 }
 
 /// Returns whether a job is an app's own, or the app may steer it. Knowing its key is not enough.

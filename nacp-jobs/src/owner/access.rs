@@ -118,6 +118,13 @@ pub(crate) fn allows(
     })
 }
 
+/// Returns whether a right lets an app at a job, whoever owns it.
+pub(crate) fn may_oversee(io: &Io, app: &AppId, action: JobAction, job: Subject<'_>) -> bool {
+    let owner = payer(job.scope, job.from);
+    let access = JobAccess::new(action, job.name, job.key, Some(&owner));
+    ruling(io, app, access).unwrap_or_else(|| may_steer(io, app, job.name))
+}
+
 /// Returns whether a job belongs to an app's user, whether or not the app waits for it.
 pub(crate) fn is_own(io: &Io, app: &AppId, scope: Option<&Text>, from: &AppId) -> bool {
     let has_submitted = || {
