@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
-use nacp::auth::{Allowed, Grants};
 use nacp::events::StreamEnd;
 use nacp::service::{Client, Watch};
 use nacp::{CallError, Undelivered};
@@ -216,16 +215,19 @@ async fn a_job_fails_over_to_a_new_replica_only_as_its_own_user() {
         server.terminate().await;
         let job = tokio::spawn(page.app.run_any("whoami", &()).into_future());
         page.log_in(user);
-        let _replica = site.shared_server("replica").start().await.unwrap();
+        let _replica = with_principals(site.service("replica"))
+            .start()
+            .await
+            .unwrap();
         page.app.connect("replica@replica").await.unwrap();
         assert_eq!(job.await.unwrap(), expected);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_without_isolation_fails_no_request() {
+async fn a_server_without_a_policy_fails_no_request() {
     let site = Site::default();
-    let _server = site.shared_server("server").start().await.unwrap();
+    let _server = site.service("server").start().await.unwrap();
     let page = site.page("tab", "ann").await;
     let job = page.export("report").await;
     page.log_in("bob");
@@ -234,9 +236,9 @@ async fn a_server_without_isolation_fails_no_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_from_before_a_login_is_not_replayed_to_a_server_that_has_begun_to_isolate() {
+async fn a_backlog_from_before_a_login_is_not_replayed_to_a_server_that_has_got_a_policy() {
     let site = Site::default();
-    let old = site.shared_server("server").start().await.unwrap();
+    let old = site.service("server").start().await.unwrap();
     let page = site.page("tab", "ann").await;
     old.terminate_now();
     settle().await;
@@ -382,15 +384,15 @@ async fn a_gateway_confirms_the_user_unless_a_register_has_named_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_no_longer_isolates_receives_what_has_waited() {
+async fn what_has_waited_as_a_principal_is_not_sent_to_a_server_that_has_lost_its_policy() {
     let site = Site::default();
     let new = site.server().start().await.unwrap();
     let page = site.page("tab", "ann").await;
     new.terminate().await;
     let waiting = tokio::spawn(async move { page.whoami("key").await });
     settle().await;
-    let _old = site.shared_server("server").start().await.unwrap();
-    assert_eq!(waiting.await.unwrap().unwrap(), "none");
+    let _old = site.service("server").start().await.unwrap();
+    assert_eq!(waiting.await.unwrap(), Err(CHANGED));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,21 +1,34 @@
 //! Several users at one server (specification, section 20).
 
+#[macro_use]
+mod setup;
+
+mod errors;
+mod gateways;
+mod ids;
 mod logins;
 mod matrix;
 mod ownership;
 mod rights;
+mod strangers;
+mod workers;
 
 use std::future::ready;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use nacp::auth::{Admission, Applicant};
+use nacp::auth::{Admission, Allowed, Applicant, Grants};
+use nacp::hub::HubConfig;
 use nacp::jobs::Signal;
+use nacp::store::JobStore;
 use nacp::stream::{Receiver, Sender, watched};
 use nacp::{AbilityContext, AppId, Builder, HandlerError, Job, JobContext, NApp, RequestError};
 use nacp_test_support::network::{Interface, Network};
+use tempfile::TempDir;
 use tokio::sync::watch;
+
+use crate::setup::{Served, Setup, with_principals, with_secrets};
 
 type Out<T> = Result<T, HandlerError>;
 
@@ -25,6 +38,7 @@ struct Site {
     /// The user and the text of each post.
     posts: Arc<Mutex<Vec<String>>>,
     level: watch::Sender<u32>,
+    folder: OnceLock<TempDir>,
 }
 
 /// A client, and the name that it presents as its credential.
@@ -42,7 +56,21 @@ async fn settle() {
     tokio::time::sleep(Duration::from_secs(1)).await;
 }
 
-/// The credential is the principal. `-` admits without one, and `nobody` is refused. Behind a gateway, `ann/1` is the user `ann`.
+/// Fails a test that would otherwise run in virtual time without end.
+async fn within_a_day<T>(future: impl Future<Output = T>) -> T {
+    let limited = tokio::time::timeout(Duration::from_secs(86_400), future);
+    limited.await.expect("still pending")
+}
+
+/// Returns the rights with which a worker takes jobs from a hub that it has not dialled.
+fn accepting_hub(hub: &str) -> Grants {
+    let grants = Grants::default();
+    grants.set(id(hub), Allowed::default().run("*").run("NApp.attempt"));
+    grants
+}
+
+/// The credential is the principal. `-` admits without one, `guest` as a stranger, and `nobody` is refused. Behind a gateway, `ann/1` is
+/// the user `ann`. The id `registered` is known to be that user's.
 fn admit(applicant: &Applicant) -> Admission {
     let name: String = match &applicant.auth {
         Some(credential) => credential.decode().unwrap(),
@@ -52,6 +80,10 @@ fn admit(applicant: &Applicant) -> Admission {
     match name.as_str() {
         "nobody" => Admission::refuse(),
         "-" => Admission::admit(),
+        "guest" => Admission::stranger(),
+        name if applicant.app == id("registered") => {
+            Admission::admit().principal(name).verified_id()
+        }
         name => Admission::admit().principal(name),
     }
 }
@@ -84,6 +116,23 @@ async fn finish(mut export: Job) -> Result<String, RequestError> {
 }
 
 impl Site {
+    /// Returns a site whose apps are on different machines.
+    fn remote() -> Self {
+        Self {
+            network: Arc::new(Network::remote()),
+            ..Self::default()
+        }
+    }
+
+    fn store(&self, name: &str) -> JobStore {
+        let folder = self.folder.get_or_init(|| TempDir::new().unwrap());
+        JobStore::open(folder.path().join(name)).unwrap()
+    }
+
+    fn hub(&self, name: &str, config: HubConfig) -> Builder {
+        self.app(name).listen(name).hub(self.store(name), config)
+    }
+
     fn app(&self, name: &str) -> Builder {
         NApp::builder(name).transport(Interface {
             network: Arc::clone(&self.network),
@@ -91,7 +140,8 @@ impl Site {
         })
     }
 
-    fn shared_server(&self, name: &str) -> Builder {
+    /// Returns a server without a policy.
+    fn service(&self, name: &str) -> Builder {
         let posts = Arc::clone(&self.posts);
         let post = move |ctx: AbilityContext, text: String| {
             posts
@@ -103,7 +153,6 @@ impl Site {
         let level = async |level, _: JobContext, (): ()| Out::Ok(level);
         self.app(name)
             .listen(name)
-            .policy_with(|applicant| ready(admit(&applicant)))
             .ability("post", post)
             .job("whoami", async |ctx: JobContext, (): ()| {
                 Out::Ok(user(&ctx))
@@ -116,7 +165,7 @@ impl Site {
     }
 
     fn server(&self) -> Builder {
-        self.shared_server("server")
+        with_principals(self.service("server"))
     }
 
     async fn gateway(&self) -> NApp {

@@ -1,5 +1,6 @@
 //! Every built-in, signal, subscription and HTTP request of a second user, against each kind of request of the first.
 
+mod at_a_hub;
 #[cfg(feature = "http")]
 mod over_http;
 
@@ -7,7 +8,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use futures_util::FutureExt as _;
 use nacp::MessageId;
+use nacp::events::Subscription;
 use nacp::service::{Client, Watch};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -79,11 +82,12 @@ fn rows(Victim { id, name, key }: &Victim) -> Vec<(&'static str, Sent, &'static 
             Call(json!({"events": [{"name": name}], "abilities": []})),
             "{}",
         ),
+        ("members", Call(Value::Null), "not found"),
         ("health", Call(Value::Null), "{}"),
         ("heartbeat", Call(Value::Null), "true"),
         ("introduce", Call(Value::Null), r#"{"#),
     ];
-    let closed = ["links", "members", "presence", "fabric"];
+    let closed = ["links", "presence", "fabric", "sender"];
     rows.extend(closed.map(|name| (name, Call(Value::Null), FORBIDDEN)));
     let of_hubs = [
         "add", "batches", "enqueue", "find", "history", "log", "pause", "queues", "results",
@@ -121,7 +125,8 @@ async fn outcome(bob: &NApp, name: &str, sent: Sent, key: &str) -> String {
     result.map_or_else(|error| error.to_string(), |value| value.to_string())
 }
 
-async fn interfere(bob: &NApp, victim: &Victim) {
+/// Returns the subscriptions that were accepted.
+async fn interfere(bob: &NApp, victim: &Victim) -> Vec<Subscription> {
     let mut wrong = Vec::new();
     for (name, sent, expected) in rows(victim) {
         let outcome = outcome(bob, name, sent, &victim.key).await;
@@ -145,15 +150,20 @@ async fn interfere(bob: &NApp, victim: &Victim) {
             .unwrap();
     }
     let id = &victim.id;
+    let mut accepted = Vec::new();
     for pattern in [
         "*".to_owned(),
+        "*:*:*:*".to_owned(),
         format!("nacp:event:{id}:*"),
         format!("nacp:ability:{id}:*"),
         format!("*:*:{id}:*"),
     ] {
-        let refusal = bob.subscribe("server", &pattern).await.unwrap_err();
-        assert!(refusal.to_string().contains("forbidden"), "{refusal}");
+        match bob.subscribe("server", &pattern).await {
+            Ok(subscription) => accepted.push(subscription),
+            Err(refusal) => assert!(refusal.to_string().contains("forbidden"), "{refusal}"),
+        }
     }
+    accepted
 }
 
 /// Cancels every stream id that the first user can have (specification, 17.2).
@@ -183,9 +193,10 @@ async fn first_stream_id(site: &Site, app: &NApp) -> u64 {
     u128::from_be_bytes(seen.borrow().unwrap().0) as u64 % (1 << 53)
 }
 
-async fn check_matrix(peer: &str) {
-    let site = Site::default();
-    let _gateway = site.gateway().await;
+in_each_setup!(a_second_user_neither_sees_nor_disturbs_any_request);
+
+async fn a_second_user_neither_sees_nor_disturbs_any_request(setup: Setup) {
+    let site = Site::remote();
     let (started, mut calls) = mpsc::unbounded_channel();
     let level = site.level.clone();
     let wait = move |ctx: AbilityContext, (): ()| {
@@ -193,32 +204,22 @@ async fn check_matrix(peer: &str) {
         let mut level = level.subscribe();
         async move { Out::Ok(level.changed().await.is_ok()) }
     };
-    let server = site
-        .server()
-        .ability("wait", wait)
-        .cancel_abandoned()
-        .start()
-        .await
-        .unwrap();
-    server.connect("gateway@gateway").await.unwrap();
-    let ann = site
-        .app("ann/1")
-        .auth("ann")
-        .listen("ann/1")
-        .start()
-        .await
-        .unwrap();
-    let bob = site.app("bob/1").auth("bob").start().await.unwrap();
-    for app in [&ann, &bob] {
-        app.connect(format!("{peer}@{peer}")).await.unwrap();
-    }
+    let server = site.service("server").ability("wait", wait);
+    let served = setup.start(&site, server.cancel_abandoned()).await;
+    let ann = site.app("ann/1").auth("ann").listen("ann/1");
+    let ann = setup.connect(ann).await;
+    let bob = setup.client(&site, "bob/1").await;
+    let user = setup.user("ann/1");
 
     let first_stream = first_stream_id(&site, &ann).await;
     let run = |name| ann.run("server", name, &());
     let call = tokio::spawn(ann.request::<bool>("server", "wait", &()).into_future());
+    // Only this policy reads the credential of an HTTP request.
+    let has_http = matches!(setup, Setup::Principals | Setup::PolicyBehindGateway);
+    let web = Some(&served.server).filter(|_| has_http && cfg!(feature = "http"));
     #[cfg(feature = "http")]
-    let posted = over_http::Posted::start(&server).await;
-    let posts = usize::from(cfg!(feature = "http"));
+    let posted = futures_util::future::OptionFuture::from(web.map(over_http::Posted::start)).await;
+    let posts = usize::from(web.is_some());
     let jobs = [
         run("export").await,
         run("single").key("running").await,
@@ -228,7 +229,7 @@ async fn check_matrix(peer: &str) {
     let mut watch: Watch<u32> = Client::new(&ann, "server").watch("level", &());
     assert_eq!(watch.recv().await, Ok(0));
     let mut finished = run("whoami").key("finished").await.unwrap();
-    assert_eq!(finished.response::<String>().await.unwrap(), "user:ann");
+    assert_eq!(finished.response::<String>().await.unwrap(), user);
 
     let unfinished = async || {
         Vec::from_iter(
@@ -245,18 +246,24 @@ async fn check_matrix(peer: &str) {
     for _ in 0..=posts {
         others.push((calls.recv().await.unwrap(), "wait".into(), None));
     }
+    let mut subscriptions = Vec::new();
     for (id, name, key) in before
         .iter()
         .cloned()
         .map(|(id, name, key, _)| (id, name, key))
         .chain(others)
     {
-        let key = key.unwrap_or_else(|| "none".into());
+        // Strangers share their keys, which must therefore be secret.
+        let key = key.filter(|_| !setup.has_strangers());
+        let key = key.unwrap_or_else(|| format!("guess-{id}"));
         let victim = Victim { id, name, key };
         #[cfg(feature = "http")]
-        over_http::interfere(&server, &victim).await;
-        interfere(&bob, &victim).await;
+        if let Some(server) = web {
+            over_http::interfere(server, &victim).await;
+        }
+        subscriptions.extend(interfere(&bob, &victim).await);
     }
+    assert_eq!(subscriptions.is_empty(), setup.has_policy());
     cancel_streams(&bob, first_stream).await;
     settle().await;
 
@@ -264,27 +271,24 @@ async fn check_matrix(peer: &str) {
     site.level.send_replace(1);
     assert_eq!((call.await.unwrap(), watch.recv().await), (Ok(true), Ok(1)));
     #[cfg(feature = "http")]
-    posted.finish(&ann).await;
+    if let Some(posted) = posted {
+        posted.finish(&ann).await;
+    }
     input.send(7).await.unwrap();
     assert_eq!(output.recv().await.unwrap(), Some(7));
     for job in jobs {
-        assert_eq!(finish(job.unwrap()).await.unwrap(), "user:ann done");
+        assert_eq!(finish(job.unwrap()).await.unwrap(), format!("{user} done"));
     }
     let mut again = ann.join("server", "whoami", "finished").await.unwrap();
-    assert_eq!(again.response::<String>().await.unwrap(), "user:ann");
+    assert_eq!(again.response::<String>().await.unwrap(), user);
     // The same segments do end the streams if they come from their own link.
     cancel_streams(&ann, first_stream).await;
     assert!(output.recv().await.is_err());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_second_user_neither_sees_nor_disturbs_any_request() {
-    check_matrix("server").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_same_holds_behind_a_gateway() {
-    check_matrix("gateway").await;
+    settle().await;
+    for mut subscription in subscriptions {
+        let event = subscription.next().now_or_never();
+        assert!(event.is_none(), "{event:?}");
+    }
 }
 
 /// Collects what follows `"NApp.` in the source, except the prefixes of keys.

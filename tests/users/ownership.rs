@@ -1,8 +1,5 @@
 //! Whose jobs, keys and limits they are (specification, 20.1 and 20.2).
 
-use nacp::auth::{Allowed, Grants};
-use nacp::store::JobStore;
-
 use super::*;
 
 #[tokio::test(start_paused = true)]
@@ -111,10 +108,10 @@ async fn a_user_with_many_tabs_evicts_only_its_own_outcomes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stored_job_keeps_its_user_and_one_from_before_isolation_has_none() {
-    let (site, folder) = (Site::default(), tempfile::tempdir().unwrap());
-    let store = JobStore::open(folder.path().join("jobs")).unwrap();
-    let grants = Grants::new(Allowed::default().run("*").private_keys());
+async fn a_stored_job_keeps_its_user() {
+    let site = Site::default();
+    let store = site.store("server");
+    let grants = Grants::new(Allowed::default().run("*"));
     grants.set(id("user:root"), Allowed::everything());
     let start = async |server: Builder| {
         server
@@ -130,13 +127,9 @@ async fn a_stored_job_keeps_its_user_and_one_from_before_isolation_has_none() {
         page.app.terminate().await;
         server.drain(Duration::from_secs(10)).await;
     };
-    submit_and_stop(
-        start(site.shared_server("server")).await,
-        "user:ann",
-        "bob",
-        "planted",
-    )
-    .await;
+    // Without a policy, any id can be claimed.
+    let unguarded = start(site.service("server")).await;
+    submit_and_stop(unguarded, "user:ann", "bob", "planted").await;
     submit_and_stop(start(site.server()).await, "tab-1", "ann", "report").await;
 
     let _server = start(site.server()).await;

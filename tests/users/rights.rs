@@ -1,10 +1,5 @@
-//! What needs an explicit right, and the settings under which isolation is refused (specification, 20.1.1 and 20.2).
+//! What needs an explicit right (specification, 20.2).
 
-use nacp::StartError;
-use nacp::auth::{Allowed, Grants, IsolationError};
-use nacp::hub::HubConfig;
-use nacp::store::JobStore;
-use nacp_test_support::logs;
 use serde::de::IgnoredAny;
 
 use super::*;
@@ -92,7 +87,7 @@ async fn a_user_gets_no_work_without_a_right_to_offer() {
     let (site, grants) = (Site::default(), Grants::new(users()));
     let server = site.server().rights(grants.clone()).start().await.unwrap();
     let worker = site
-        .app("worker")
+        .app("bob/worker")
         .auth("bob")
         .ability("pay", async |_: AbilityContext, (): ()| Out::Ok(()));
     let worker = worker.start().await.unwrap();
@@ -102,7 +97,7 @@ async fn a_user_gets_no_work_without_a_right_to_offer() {
         Err(RequestError::NoWorker)
     );
     for (name, result) in [
-        ("worker", Err(RequestError::NoWorker)),
+        ("bob/worker", Err(RequestError::NoWorker)),
         ("user:bob", Ok(())),
     ] {
         grants.set(id(name), users().offer("pay"));
@@ -181,49 +176,6 @@ async fn a_user_that_takes_a_hubs_id_gets_nothing_of_its_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn isolation_is_refused_where_it_cannot_hold() {
-    let (site, folder) = (Site::default(), tempfile::tempdir().unwrap());
-    let store = JobStore::open(folder.path().join("hub")).unwrap();
-    for (builder, expected) in [
-        (site.app("server"), IsolationError::NoPolicy),
-        (
-            site.server().hub(store, HubConfig::default()),
-            IsolationError::Hub,
-        ),
-        (site.server().gateway(), IsolationError::Gateway),
-        (
-            site.server().rights(Grants::new(Allowed::everything())),
-            IsolationError::OpenRights,
-        ),
-    ] {
-        let error = builder.start().await.unwrap_err();
-        assert!(
-            matches!(error, StartError::Isolation(found) if found == expected),
-            "{error}"
-        );
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_policy_without_rights_or_isolation_warns_once_and_shares_the_jobs() {
-    logs::capture();
-    let site = Site::default();
-    for quiet in [
-        site.app("a"),
-        site.shared_server("b"),
-        site.shared_server("c").rights(Grants::default()),
-    ] {
-        quiet.start().await.unwrap();
-    }
-    assert_eq!(logs::count_logged("isolate_users"), 0);
-    let _server = site.shared_server("server").start().await.unwrap();
-    let ann = site.page("tab-1", "ann").await;
-    let _job = ann.export("report").await;
-    assert_eq!(site.page("tab-2", "bob").await.keys().await, ["report"]);
-    assert_eq!(logs::count_logged("isolate_users"), 1);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_dispatched_job_is_not_resubmitted_to_the_next_user_of_its_workers_id() {
     let (site, grants) = (Site::default(), Grants::new(users()));
     grants.set(id("user:ann"), users().offer("pay"));
@@ -245,7 +197,7 @@ async fn a_dispatched_job_is_not_resubmitted_to_the_next_user_of_its_workers_id(
         worker.connect("server@server").await.unwrap();
         worker
     };
-    let first = work("worker", "ann", None).await;
+    let first = work("worker-0123456789ab", "ann", None).await;
     let mut job = server
         .run_any::<String>("pay", &())
         .key("may")
@@ -253,8 +205,8 @@ async fn a_dispatched_job_is_not_resubmitted_to_the_next_user_of_its_workers_id(
         .unwrap();
     job.accepted().await.unwrap();
     first.terminate_now();
-    let _bob = work("worker", "bob", Some("forged")).await;
+    let _bob = work("worker-0123456789ab", "bob", Some("forged")).await;
     settle().await;
-    let _second = work("other", "ann", Some("paid")).await;
+    let _second = work("ann/other", "ann", Some("paid")).await;
     assert_eq!(job.response::<String>().await.unwrap(), "paid");
 }
