@@ -9,7 +9,7 @@ use nacp::hub::{
 use nacp::{AppId, NApp, Payload, RequestError};
 use serde_json::json;
 
-use crate::cluster::{Cluster, Outcome, join, kind, pass, result, within};
+use crate::cluster::{Cluster, Outcome, join, kind, pass, result, with_tenant, within};
 use crate::database::Mode;
 
 in_each_topology! {
@@ -219,13 +219,14 @@ async fn each_job_needs_its_own_permission(cluster: &mut Cluster) -> Outcome {
     for (app, allowed) in [
         ("caller", allowed().run("work")),
         ("colleague", allowed().run("work")),
-        ("tenant", allowed().run("work").private_keys()),
+        ("tenant", allowed().run("work")),
         ("watcher", allowed().watch("work")),
         ("outsider", allowed()),
     ] {
         cluster.grants.set(AppId::new(app)?, allowed);
     }
-    let caller = cluster.start().await;
+    cluster.hub_with(with_tenant).await;
+    let caller = cluster.caller("caller").await;
     submit(&caller, "june", &["secret"]).await?;
     let abort = || JobSelection::new(&in_batch("june"), BulkAction::Abort);
     // The listed and the named batches, the results, and the denied jobs.

@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::auth::{Allowed, Grants};
+use nacp::auth::{Admission, Allowed, Applicant, Decision, Grants};
 use nacp::connection::Reconnect;
 use nacp::hub::{AttemptEnd, BulkAction, HubConfig, JobOptions, JobQuery, JobRecord, JobSelection};
 use nacp::{Builder, HandlerError, Job, JobContext, NApp, RequestError};
@@ -63,6 +63,8 @@ pub(crate) struct Cluster {
     /// The configuration and permissions of hubs started from now on.
     pub(crate) config: HubConfig,
     pub(crate) grants: Grants,
+    /// Whether they have a policy, which makes each app id a user. Otherwise all apps are the local user.
+    pub(crate) has_users: bool,
     /// What callers and workers dial.
     pub(crate) target: &'static str,
     has_gateway: bool,
@@ -83,6 +85,7 @@ impl Cluster {
             database: Database::default(),
             config: HubConfig::new(["work", "other"]),
             grants: Grants::new(Allowed::everything().offer("work")),
+            has_users: false,
             target: if has_gateway {
                 "gateway@gateway"
             } else {
@@ -131,7 +134,11 @@ impl Cluster {
     }
 
     pub(crate) async fn hub_with(&mut self, configure: impl FnOnce(Builder) -> Builder) -> NApp {
-        let builder = configure(self.builder("hub", "hub")).rights(self.grants.clone());
+        let mut builder = self.builder("hub", "hub");
+        if self.has_users {
+            builder = builder.policy(|_: &Applicant| Decision::Admit);
+        }
+        let builder = configure(builder).rights(self.grants.clone());
         self.launch(
             builder.hub(self.database.open(), self.config.clone()),
             self.has_gateway,
@@ -244,6 +251,14 @@ impl Cluster {
             .map(|attempt| attempt.end.unwrap())
             .collect()
     }
+}
+
+/// Makes the app `tenant` a user of its own, and leaves the others the local user.
+pub(crate) fn with_tenant(hub: Builder) -> Builder {
+    hub.policy(|applicant: &Applicant| match applicant.app.as_str() {
+        "tenant" => Admission::admit(),
+        _ => Admission::local(),
+    })
 }
 
 pub(crate) const fn secs(seconds: u64) -> Duration {

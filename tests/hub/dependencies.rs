@@ -1,10 +1,10 @@
 //! Jobs that wait for a batch, and what a batch remembers of its lost outcomes (specification, 16.8.9 and 16.8.10).
 
+use nacp::NApp;
 use nacp::auth::{Allowed, Grants};
 use nacp::hub::{BulkAction, JobOptions, JobQuery, JobSelection, JobStage};
-use nacp::{AppId, NApp};
 
-use crate::cluster::{Cluster, Outcome, add, apply_to_all, join, kind, pass, secs};
+use crate::cluster::{Cluster, Outcome, add, apply_to_all, join, kind, pass, secs, with_tenant};
 
 in_each_topology! {
     a_job_waits_for_the_older_members_across_a_restart,
@@ -196,9 +196,8 @@ async fn a_pause_and_a_delay_outlast_the_batch() -> Outcome {
 async fn only_a_batch_that_the_caller_can_see_whole_is_waited_for() -> Outcome {
     Cluster::test(false, async |cluster| {
         cluster.grants = Grants::new(Allowed::default().run("work"));
-        let tenant = Allowed::default().run("work").private_keys();
-        cluster.grants.set(AppId::new("tenant")?, tenant);
-        let (hub, caller) = (cluster.hub().await, cluster.caller("caller").await);
+        let hub = cluster.hub_with(with_tenant).await;
+        let caller = cluster.caller("caller").await;
         let tenant = cluster.caller("tenant").await;
         add(&caller, "a", in_batch("june")).await?;
         for (app, batch) in [(&caller, "juen"), (&tenant, "june")] {

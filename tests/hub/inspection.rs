@@ -18,7 +18,7 @@ async fn an_inspection_returns_the_format_beside_an_active_hub() -> Outcome {
         assert_eq!(inspect(cluster.database.standby()).await?, None);
         let caller = cluster.start().await;
         add(&caller, "a", JobOptions::default()).await?;
-        assert_eq!(inspect(cluster.database.standby()).await?, Some(6));
+        assert_eq!(inspect(cluster.database.standby()).await?, Some(7));
         Ok(())
     })
     .await

@@ -75,11 +75,10 @@ async fn a_job_that_a_worker_forbids_does_not_block_the_queue(cluster: &mut Clus
 }
 
 async fn an_operator_reads_a_private_job_by_its_id(cluster: &mut Cluster) -> Outcome {
+    cluster.has_users = true;
     for app in ["caller", "other"] {
-        cluster.grants.set(
-            AppId::new(app)?,
-            Allowed::default().run("work").private_keys(),
-        );
+        let user = Allowed::default().run("work");
+        cluster.grants.set(AppId::new(app)?, user);
     }
     let (_caller, _job, attempt) = cluster.running().await;
     attempt.succeed("private");

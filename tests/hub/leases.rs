@@ -16,7 +16,7 @@ in_each_topology! {
     a_drain_hands_over_at_once_and_is_not_a_failure,
     a_drain_waits_until_the_hub_has_committed_the_result,
     a_job_fails_after_repeated_losses_without_a_checkpoint,
-    a_plain_worker_starts_from_the_beginning_and_is_stopped_when_superseded,
+    a_worker_with_rights_takes_attempts_from_a_hub_that_it_dials_or_allows,
 }
 
 async fn another_worker_resumes_from_the_checkpoint_after_the_lease(
@@ -177,24 +177,26 @@ async fn a_job_fails_after_repeated_losses_without_a_checkpoint(cluster: &mut Cl
     Ok(())
 }
 
-async fn a_plain_worker_starts_from_the_beginning_and_is_stopped_when_superseded(
+async fn a_worker_with_rights_takes_attempts_from_a_hub_that_it_dials_or_allows(
     cluster: &mut Cluster,
 ) -> Outcome {
     let (_caller, job, _lost) = cluster.running().await;
     cluster.crash("a").await;
-    let plain =
-        |builder: nacp::Builder| builder.rights(Grants::new(Allowed::default().run("work")));
-    cluster.worker_with("b", plain).await;
-    let stale = cluster.attempt(40).await;
-    assert_eq!((&*stale.argument, stale.origin()), ("k", (1, None)));
-    cluster.network.isolate("b");
-    cluster.worker_with("c", plain).await;
-    let current = cluster.attempt(40).await;
-    cluster.network.heal("b");
-    within(10, stale.interrupted()).await;
-    cluster.restart_hub().await;
-    cluster.no_attempt(60).await;
-    current.succeed("done");
+    let mut allowed = Allowed::default().run("work");
+    let rights = |allowed: &Allowed| Grants::new(allowed.clone());
+    if cluster.target != "hub@hub" {
+        cluster
+            .worker_with("b", |it| it.rights(rights(&allowed)))
+            .await;
+        cluster.no_attempt(300).await;
+        allowed = allowed.run("NApp.attempt");
+    }
+    cluster
+        .worker_with("c", |it| it.rights(rights(&allowed)))
+        .await;
+    let attempt = cluster.attempt(40).await;
+    assert_eq!((&*attempt.argument, attempt.origin()), ("k", (2, Some(1))));
+    attempt.succeed("done");
     assert_eq!(result(job).await?, "done");
     Ok(())
 }

@@ -15,7 +15,7 @@ in_each_topology! {
     log_text_that_cannot_be_sent_does_not_hold_back_the_result,
     log_text_behind_a_report_that_cannot_be_sent_is_stored,
     only_permitted_apps_work_on_a_job_or_see_it,
-    private_keys_separate_callers_across_a_restart,
+    users_keep_their_own_keys_across_a_restart,
 }
 
 #[track_caller]
@@ -194,8 +194,9 @@ async fn only_permitted_apps_work_on_a_job_or_see_it(cluster: &mut Cluster) -> O
     Ok(())
 }
 
-async fn private_keys_separate_callers_across_a_restart(cluster: &mut Cluster) -> Outcome {
-    cluster.grants = Grants::new(Allowed::default().run("work").offer("work").private_keys());
+async fn users_keep_their_own_keys_across_a_restart(cluster: &mut Cluster) -> Outcome {
+    cluster.has_users = true;
+    cluster.grants = Grants::new(Allowed::default().run("work").offer("work"));
     let (caller, _job, attempt) = cluster.running().await;
     attempt.succeed("first");
     cluster.restart_hub().await;
@@ -210,23 +211,4 @@ async fn private_keys_separate_callers_across_a_restart(cluster: &mut Cluster) -
         ["first", "second"]
     );
     Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_hub_beyond_loopback_must_say_who_may_work() -> Outcome {
-    Cluster::test(false, async |cluster| {
-        let builder = NApp::builder("hub")
-            .listen("0.0.0.0:0")
-            .policy(nacp::auth::Allowlist::new([]));
-        let started = builder
-            .hub(cluster.database.open(), cluster.config.clone())
-            .start()
-            .await;
-        assert!(
-            matches!(started, Err(nacp::StartError::OpenHub { .. })),
-            "{started:?}"
-        );
-        Ok(())
-    })
-    .await
 }

@@ -88,9 +88,10 @@ async fn a_worker_keeps_to_its_shared_slots_for_direct_callers() -> Outcome {
 
 async fn the_apps_of_a_prefix_can_own_their_jobs_together(cluster: &mut Cluster) -> Outcome {
     let runs = Allowed::default().run("work");
+    cluster.has_users = true;
     cluster.grants = Grants::new(runs.clone());
     for prefix in ["shop/*", "blog/*"] {
-        let shared = runs.clone().shared_jobs().private_keys();
+        let shared = runs.clone().shared_jobs();
         cluster.grants.set(AppId::new(prefix)?, shared);
     }
     cluster.grants.set(AppId::new("shop/guest")?, runs);
