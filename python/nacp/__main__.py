@@ -88,6 +88,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--proxy", default=os.environ.get("NACP_PROXY"), metavar="URL", help="an HTTP proxy, or env [env: NACP_PROXY]")
     add("--keys", default=os.environ.get("NACP_KEYS"), metavar="FOLDER", help="from nacp-cli keys [env: NACP_KEYS]")
     add("--ca", metavar="FILE", help="trust only this certificate authority")
+    add("--hub", action="append", metavar="NAME", help="take jobs from this hub behind the gateway; repeatable")
     add("--listen", action="append", metavar="ADDRESS", help="accept callers directly")
     add("--store", metavar="FILE", help="keep keyed jobs in this file, without a hub")
     add("--log-level", default="info", choices=["debug", "info", "warning", "error"], help="[default: info]")
@@ -105,6 +106,7 @@ def _options(arguments: argparse.Namespace) -> WorkOptions:
         proxy=arguments.proxy,
         metered=arguments.metered,
         tls=Tls(keys=arguments.keys, ca=arguments.ca),
+        hubs=arguments.hub,
         listen=arguments.listen,
         store=arguments.store,
         threads=arguments.threads,

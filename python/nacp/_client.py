@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _options
-from ._core import Core, Headers, JobCore, Window, random_name
+from ._core import Core, Headers, JobCore, Window
 from ._errors import Closed, Timeout, Undelivered
 from ._handlers import App
 from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
@@ -56,7 +56,7 @@ def connect(
     check_names(options, ConnectOptions)
     core = Core(timeout)
     with core.stopping_on_error():
-        core.start(_options.settings(options, random_name("python"))).wait()
+        core.start(_options.settings(options, "python/")).wait()
         core.connect(target, keep_trying, forever).wait(connecting(core.timeout))
     return Client(core)
 

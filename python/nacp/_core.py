@@ -6,7 +6,6 @@ import contextlib
 import copy
 import functools
 import math
-import secrets
 import sys
 import uuid
 from collections import deque
@@ -38,10 +37,6 @@ T = TypeVar("T")
 Headers = Mapping[str, str]
 
 _job_record, _queue, _batch, _log = reader(JobRecord), reader(QueueInfo), reader(BatchInfo), reader(JobLog)
-
-
-def random_name(prefix: str) -> str:
-    return f"{prefix}/{secrets.token_hex(6)}"
 
 
 class Core:
@@ -342,7 +337,8 @@ class Window:
         # Only a keyed job is resubmitted after a restart of its hub.
         key = key_of(self._key, argument) if self._key else str(uuid.uuid4())
         cbor = encode(argument, f"arguments[{self._count}]")
-        pending = self._core.node.complete(self._core.request(self._name, key=key, options=self._options), cbor)
+        request = self._core.request(self._name, key=key, is_key_optional=not self._key, options=self._options)
+        pending = self._core.node.complete(request, cbor)
         self._jobs.append((key, argument, Operation(pending, decode)))
         self._count += 1
 

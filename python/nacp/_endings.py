@@ -9,14 +9,19 @@ from typing import Any
 
 from . import _logs, _native
 from ._context import About, Backend
-from ._errors import BadArgument, Interrupted, PermanentError
+from ._errors import BadArgument, Failed, Interrupted, PermanentError
 from ._values import printable
 
-#: `ok` and the result, or one of `failed`, `bad-argument`, `permanent`, `unavailable` and `handed-back` and the message.
+#: `ok` and the result, or one of `failed`, `raised`, `bad-argument`, `permanent`, `unavailable` and `handed-back` and the message.
+#: That of `raised` is an unexpected exception's, which may quote a secret, and so is withheld from outsiders.
 Ending = tuple[str, Any]
+
+FAILURES = ("failed", "raised")
 
 # In characters. A longer error might not fit into a response.
 _MAX_ERROR = 16384
+
+_MAX_TRACEBACKS = 32
 
 
 class Unavailable(Exception):
@@ -39,9 +44,14 @@ def ending_of(about: About, backend: Backend, error: BaseException) -> Ending:
             return "bad-argument", printable(str(leaf))
         if isinstance(leaf, PermanentError):
             return "permanent", printable(str(leaf) or type(leaf).__name__)
-    if is_expected:
-        return "failed", printable(str(leaves[0]))
-    return "failed", printable("".join(traceback.format_exception_only(error)).strip())
+    if is_expected or _is_for_caller(error):
+        return "failed", printable(str(leaves[0]) or type(leaves[0]).__name__)
+    return "raised", printable("".join(traceback.format_exception_only(error)).strip())
+
+
+def _is_for_caller(error: BaseException) -> bool:
+    """One with a reason comes from a request that the handler has made."""
+    return isinstance(error, Failed | BadArgument) and not error.reason
 
 
 def _leaves(error: BaseException) -> Iterator[BaseException]:
@@ -61,8 +71,21 @@ def _log(about: About, backend: Backend, error: BaseException) -> None:
         frames = frames.tb_next
     error = error.with_traceback(frames)
     if about.is_job:
-        backend.send("log", printable("".join(traceback.format_exception(error))))
+        backend.send("log", printable("".join(_tracebacks(error, set()))))
     _logs.report(logging.WARNING, f"{about.name} has failed{about.key_suffix}", error)
+
+
+def _tracebacks(error: BaseException, seen: set[int]) -> Iterator[str]:
+    """Leaves out the messages of unexpected exceptions, since the job's owner reads its log even if it is an outsider."""
+    seen.add(id(error))
+    cause = error.__cause__ or (None if error.__suppress_context__ else error.__context__)
+    for earlier in [cause, *_leaves(error)]:
+        if earlier is not None and id(earlier) not in seen and len(seen) < _MAX_TRACEBACKS:
+            yield from _tracebacks(earlier, seen)
+    if error.__traceback__:
+        yield "Traceback (most recent call last):\n"
+        yield from traceback.format_tb(error.__traceback__)
+    yield f"{type(error).__name__}: {error}\n" if _is_for_caller(error) else f"{type(error).__name__}\n"
 
 
 def finish(call: _native.Call, ending: Ending) -> None:

@@ -50,7 +50,10 @@ class BadArgument(Refused):
 
 
 class Failed(Error):
-    """The handler has raised an exception, timed out, or lost its worker too often; or the job's `after` batch has failed."""
+    """The handler has raised an exception, timed out, or lost its worker too often; or the job's `after` batch has failed.
+
+    A handler can raise this to fail with a message that every caller may read.
+    """
 
 
 class PermanentError(Failed):

@@ -2,6 +2,7 @@
 
 import math
 import os
+import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
@@ -74,10 +75,14 @@ class ServeOptions(ConnectOptions, total=False):
 
     #: Addresses such as `127.0.0.1:7421`. Beyond loopback they need `secrets`, or a `tls` with a CA for client certificates.
     listen: str | Sequence[str] | None
-    #: The secret of each app id or prefix that may connect.
+    #: The secret of each app id or prefix that may connect. Each has its own jobs and keys, as does each certificate.
     secrets: Mapping[str, str] | None
-    #: Whether each app sees only its own jobs and keys. It needs `secrets` or a CA, and a hub refuses it.
-    isolate_users: bool
+    #: The ids or prefixes that may be given work. By default, an app that needs a credential may not.
+    workers: Sequence[str] | None
+    #: The ids or prefixes that may list and control everybody's jobs, and subscribe.
+    operators: Sequence[str] | None
+    #: The ids or prefixes that may subscribe, if apps need a credential.
+    subscribers: Sequence[str] | None
     #: How long outcomes are retained.
     keep_results: Duration | None
 
@@ -97,6 +102,8 @@ class WorkOptions(ServeOptions, total=False):
     kill_after: Duration
     #: A file in which keyed jobs survive restarts of this worker, without a hub. The worker then needs a fixed `name`.
     store: Path | None
+    #: The ids or prefixes of the hubs behind its gateway whose jobs it takes. A local hub, or the target itself, needs no entry.
+    hubs: Sequence[str] | None
     #: Connects in the background, for as long as the target is unreachable.
     keep_trying: bool
     #: Once it has connected, a refusal does not stop the worker. It retries with delays of up to 15 minutes.
@@ -136,8 +143,6 @@ class HubOptions(ServeOptions, total=False):
     """How an embedded hub runs."""
 
     schedules: Mapping[str, Schedule]
-    #: The ids or prefixes that may work on its jobs. Required beyond loopback.
-    workers: Sequence[str] | None
     #: How long a worker may be unreachable before another resumes its jobs. The default is 30 s.
     lease: Duration | None
 
@@ -200,18 +205,27 @@ def query(selector: Query) -> dict[str, object]:
     return fields
 
 
+def _strings(value: str | Iterable[str] | None) -> list[str]:
+    return [value] if value and isinstance(value, str) else list(value or [])
+
+
 def settings(options: Mapping[str, Any], default_name: str) -> dict[str, object]:
-    listen = options.get("listen") or []
+    """A `default_name` that ends in a slash gets 12 random hex digits, the fewest that a server trusts to be unguessable."""
+    is_generated = not options.get("name") and default_name.endswith("/")
     return {
-        "name": options.get("name") or default_name,
+        "name": options.get("name") or default_name + (secrets.token_hex(6) if is_generated else ""),
+        "is_generated": is_generated,
         "auth": options.get("auth"),
         "expose_auth": options.get("expose_auth", False),
         "proxy": options.get("proxy") or None,
         "metered": options.get("metered", False),
         "tls": options.get("tls"),
-        "listen": [listen] if isinstance(listen, str) else list(listen),
+        "listen": _strings(options.get("listen")),
         "secrets": options.get("secrets"),
-        "isolate_users": options.get("isolate_users", False),
+        "granted": {
+            **{it: _strings(options.get(it)) for it in ("hubs", "operators", "subscribers")},
+            "workers": None if options.get("workers") is None else _strings(options["workers"]),
+        },
         "store": options.get("store"),
         "keep_results": millis(options.get("keep_results")),
     }
@@ -235,7 +249,6 @@ def hub_settings(store: Path, jobs: Iterable[str] | Mapping[str, Queue], options
             }
             for name, it in options.get("schedules", {}).items()
         },
-        "workers": options.get("workers"),
         "lease": millis(options.get("lease")),
     }
     return {**settings({"listen": "127.0.0.1:0", **options, "store": os.fspath(store)}, "hub"), "hub": hub}

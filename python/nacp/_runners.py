@@ -14,7 +14,7 @@ from typing import Any
 
 from . import _logs, _native, _signals
 from ._context import About, NativeBackend
-from ._endings import finish
+from ._endings import FAILURES, finish
 from ._errors import Closed, Interrupted
 from ._handlers import App, find
 from ._loop import ENDING, Loop
@@ -118,7 +118,7 @@ class Tasks:
             finally:
                 self._watchdog.remove(run)
                 backend.inputs.close()
-            if about.is_job and ending[0] == "failed":
+            if about.is_job and ending[0] in FAILURES:
                 # Even without a wait, this lets the loop notice that every task is being cancelled.
                 with contextlib.suppress(asyncio.CancelledError):
                     await asyncio.sleep(_signals.doubt(ending, started))

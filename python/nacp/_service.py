@@ -12,7 +12,7 @@ import threading
 
 from . import _logs, _native, _options
 from ._context import About
-from ._core import Core, random_name
+from ._core import Core
 from ._errors import Closed, ConnectError, Error, StartError
 from ._handlers import App, Offer, load, offers
 from ._loop import Loop
@@ -101,7 +101,7 @@ class Service:
             self._inboxes[runner] = inbox, total + slots
             handlers.append((offer.name, offer.description, slots if offer.is_job else None, inbox))
         # Callers must find a restarted listener under the same id. A hub's workers must differ.
-        name = "worker" if self._options.get("listen") and not self._target else random_name("worker")
+        name = "worker" if self._options.get("listen") and not self._target else "worker/"
         if self._options.get("store") and self._target and not self._options.get("name"):
             raise ValueError("a worker with a store needs a name, under which its callers find it after a restart")
         return self.core.start(_options.settings(self._options, name), handlers)

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 
-from ._endings import Ending
+from ._endings import FAILURES, Ending
 
 # How far apart the processes of one service are signalled, and for how long a signal explains a failure. In seconds.
 _SPREAD = 0.25
@@ -56,14 +56,14 @@ def unwatch() -> None:
 
 def doubt(ending: Ending, started: float) -> float:
     """Returns how long to wait before `excuse`. It is in proportion to the run, so that quick failures stay quick."""
-    is_doubtful = _watched and not received and ending[0] == "failed"
+    is_doubtful = _watched and not received and ending[0] in FAILURES
     return min(_SPREAD, time.monotonic() - started) if is_doubtful else 0
 
 
 def excuse(ending: Ending) -> Ending:
     """Hands back a job whose failure a signal may have caused."""
-    if ending[0] == "failed" and received and time.monotonic() - received[-1] < _AFTERMATH:
-        return "handed-back", f"the worker is shutting down: {ending[1]}"
+    if ending[0] in FAILURES and received and time.monotonic() - received[-1] < _AFTERMATH:
+        return "handed-back", "the worker is shutting down" + ("" if ending[0] == "raised" else f": {ending[1]}")
     return ending
 
 

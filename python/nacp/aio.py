@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _options
 from ._client import JobHandle, Peer, check_drain, connecting, undrained
-from ._core import Core, Headers, Window, random_name
+from ._core import Core, Headers, Window
 from ._errors import Closed, Timeout
 from ._handlers import App
 from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
@@ -65,7 +65,7 @@ def connect(
     async def start() -> Client:
         core = Core(timeout)
         with core.stopping_on_error():
-            await core.start(_options.settings(options, random_name("python")))
+            await core.start(_options.settings(options, "python/"))
             await core.connect(target, keep_trying, forever).wait_async(connecting(core.timeout))
         return Client(core)
 

@@ -73,6 +73,10 @@ impl Failure {
         self.class == "Undelivered" && self.reason == reason.as_str()
     }
 
+    pub(crate) fn is_forbidden(&self) -> bool {
+        self.class == "Refused" && self.reason == "forbidden"
+    }
+
     /// Returns whether it is how a job has ended.
     pub(crate) fn is_outcome(&self) -> bool {
         matches!(self.class, "Failed" | "Aborted")
@@ -180,13 +184,9 @@ impl From<StartError> for Failure {
             StartError::Open { address } => Self::invalid(format!(
                 "refusing to listen on `{address}` without authentication: pass `secrets` or a `tls` with a CA, or use loopback"
             )),
-            StartError::OpenHub { address, .. } => Self::invalid(format!(
-                "refusing to run a hub on `{address}` while any app may work on its jobs: pass `workers`, or use loopback"
-            )),
-            StartError::App(_)
-            | StartError::DuplicateHandler(_)
-            | StartError::Schedule(_)
-            | StartError::Isolation(_) => Self::invalid(error),
+            StartError::App(_) | StartError::DuplicateHandler(_) | StartError::Schedule(_) => {
+                Self::invalid(error)
+            }
             _ => Self::new("StartError", "start", error),
         }
     }

@@ -1,5 +1,6 @@
 //! Passes requests to Python, and their outcomes back.
 
+use std::error::Error;
 use std::sync::{Arc, Mutex};
 
 use ciborium::Value;
@@ -269,6 +270,10 @@ impl Call {
             "permanent" => HandlerError::permanent(message),
             "unavailable" => unavailable(message, false),
             "handed-back" => unavailable(message, true),
+            // Logs the text under the id that an outsider gets in its place.
+            "raised" => (self.0.get()?.1)
+                .enter(|_| Box::<dyn Error + Send + Sync>::from(message).into())
+                .unwrap_or_else(|_| HandlerError::failed("the worker has stopped")),
             _ => HandlerError::failed(message),
         }))
     }

@@ -4,6 +4,7 @@
 //! plain data Python pulls. Leases and heartbeats therefore need no GIL, and nothing runs at interpreter exit. Values,
 //! options and records cross as CBOR.
 
+mod access;
 mod bell;
 mod codec;
 mod failure;

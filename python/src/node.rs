@@ -22,13 +22,16 @@ use crate::sizes::{Receiver, Sent};
 use crate::{reach, stream};
 
 /// The options of a call or a job.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Request {
     /// `None` for any worker.
     to: Option<AppId>,
     name: String,
     key: Option<String>,
+    /// Whether the package has made the key up, so that the job may run without it if permissions refuse it.
+    #[serde(default)]
+    is_key_optional: bool,
     timeout: Option<u64>,
     headers: Option<Headers>,
     options: Option<JobOptions>,
@@ -178,10 +181,14 @@ impl Node {
         let request: Request = read(request)?;
         let (sent, argument) = (request.sent(argument), payload(argument)?);
         self.spawn(|app| async move {
-            let job = submit(&app, request, Some(argument)).await;
-            let (items, mut response) = job.map_err(|it| sent.explain(&app, it))?.split();
-            drop(items);
-            let result = response.response_raw().await;
+            let mut result = complete(&app, request.clone(), argument.clone()).await;
+            if request.is_key_optional && result.as_ref().is_err_and(Failure::is_forbidden) {
+                let request = Request {
+                    key: None,
+                    ..request
+                };
+                result = complete(&app, request, argument).await;
+            }
             result
                 .map(Output::Value)
                 .map_err(|it| sent.explain(&app, it))
@@ -284,6 +291,12 @@ fn register(all: nacp::Handlers, offer: &Offer<'_>) -> Result<nacp::Handlers, Fa
     let (name, description, slots, inbox) = offer;
     let all = inbox.handler(name)?.register(all, *slots);
     Ok(all.describe(name, description))
+}
+
+async fn complete(app: &NApp, request: Request, argument: Payload) -> Result<Payload, Failure> {
+    let (items, mut response) = submit(app, request, Some(argument)).await?.split();
+    drop(items);
+    Ok(response.response_raw().await?)
 }
 
 async fn submit(

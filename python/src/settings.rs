@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use ciborium::Value;
-use nacp::auth::{
-    Admission, Applicant, Certificates, Decision, RegisterPolicy, Rights, Secrets, Wish,
-};
 use nacp::connection::{Reconnect, Tls};
 use nacp::hub::{HubConfig, HubJob, HubSchedule, JobOptions, Recurrence};
 use nacp::store::JobStore;
 use nacp::{AppId, Builder, NApp, Payload};
 use serde::Deserialize;
 
+use crate::access::{Credentials, Granted, Permissions};
 use crate::failure::Failure;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Settings {
     name: String,
+    /// Whether the name was made up for this process.
+    #[serde(default)]
+    is_generated: bool,
     auth: Option<String>,
     #[serde(default)]
     expose_auth: bool,
@@ -32,7 +32,7 @@ pub(crate) struct Settings {
     listen: Vec<String>,
     secrets: Option<BTreeMap<AppId, String>>,
     #[serde(default)]
-    isolate_users: bool,
+    granted: Granted,
     store: Option<PathBuf>,
     keep_results: Option<u64>,
     hub: Option<HubSettings>,
@@ -51,7 +51,6 @@ struct TlsFiles {
 struct HubSettings {
     jobs: BTreeMap<String, Queue>,
     schedules: BTreeMap<String, Schedule>,
-    workers: Option<Vec<AppId>>,
     lease: Option<u64>,
 }
 
@@ -87,6 +86,9 @@ impl Settings {
             .iter()
             .fold(NApp::builder(&name), Builder::listen)
             .reconnect(Reconnect::default().holding_requests());
+        if self.is_generated {
+            builder = builder.config(|config| config.generated(name.clone()));
+        }
         if let Some(auth) = &self.auth {
             builder = builder.auth(auth);
         }
@@ -104,23 +106,24 @@ impl Settings {
             has_authority = !self.listen.is_empty() && (files.keys.is_some() || files.ca.is_some());
             builder = builder.tls(files.load(&name)?);
         }
-        builder = match (self.secrets.map(Secrets::new), has_authority) {
-            (Some(secrets), true) => builder.policy(CertificatesOr(secrets)),
-            (Some(secrets), false) => builder.policy(secrets),
-            (None, true) => builder.policy(Certificates),
-            (None, false) => builder,
-        };
-        if self.isolate_users {
-            builder = builder.isolate_users();
+        let has_policy = has_authority || self.secrets.is_some();
+        if has_policy {
+            let secrets = self.secrets.into_iter().flatten().collect();
+            builder = builder.policy(Credentials::new(secrets));
+        }
+        if self.granted != Granted::default() {
+            builder = builder.rights(Permissions {
+                granted: self.granted,
+                has_policy,
+                // A worker may dial a gateway, and a hub does not.
+                is_local: !has_policy && self.hub.is_some(),
+            });
         }
         let keep_results = self.keep_results.map(Duration::from_millis);
         let open =
             |path| JobStore::open(path).map_err(|it| Failure::new("StartError", "store", it));
         Ok(match (self.store, self.hub) {
             (Some(path), Some(hub)) => {
-                if let Some(workers) = &hub.workers {
-                    builder = builder.rights(Workers(workers.clone()));
-                }
                 let mut config = hub.config()?;
                 config.keep_results = keep_results.unwrap_or(config.keep_results);
                 config.check_schedules(&config.schedules)?;
@@ -136,36 +139,6 @@ impl Settings {
                     .fold(builder, Builder::jobs)
             }
         })
-    }
-}
-
-struct CertificatesOr(Secrets);
-
-#[async_trait]
-impl RegisterPolicy for CertificatesOr {
-    async fn decide(&self, applicant: &Applicant) -> Admission {
-        match Certificates.decide(applicant).await.decision() {
-            Decision::Admit => Admission::admit(),
-            _ => self.0.decide(applicant).await,
-        }
-    }
-
-    fn sets_terms(&self) -> bool {
-        false
-    }
-}
-
-/// Lets every admitted app do anything, but only these work on jobs.
-struct Workers(Vec<AppId>);
-
-impl Rights for Workers {
-    fn allow(&self, _: &AppId, _: Wish<'_>) -> bool {
-        true
-    }
-
-    fn allow_offer(&self, app: &AppId, _: &str) -> Option<bool> {
-        let entry = app.lookup(|entry| self.0.contains(entry).then_some(()));
-        Some(entry.is_some())
     }
 }
 

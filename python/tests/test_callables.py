@@ -189,7 +189,7 @@ def test_an_exception_in_a_task_group_ends_a_job_as_it_does_outside_one(hub, far
             key = "-".join([name, *errors])
             with pytest.raises(expected, match=message):
                 hub.run(name, errors, key=key).result()
-            assert ("ValueError: other" in hub.log(record(hub, key)).text) == ("Other" in errors)
+            assert ("\nValueError\n" in hub.log(record(hub, key)).text) == ("Other" in errors)
         job = hub.run(name, [], key=name)
         next(iter(job))
         job.abort()

@@ -13,6 +13,7 @@ FOLDER = Path(__file__).parents[2] / "tests/compat/python"
 RELEASED = set((FOLDER / "0.2.7.txt").read_text().splitlines())
 # The changelog has the upgrade step for each of these.
 REMOVED = {"nacp.Selected(is_unknown_batch)", "nacp.Selected.is_unknown_batch"}
+REMOVED |= {f"{module}.{call}(isolate_users)" for module in ("nacp", "nacp.aio") for call in ("start_hub", "work")}
 
 
 @pytest.fixture(scope="module")

@@ -58,7 +58,7 @@ def test_a_traceback_and_log_records_go_to_the_job_log(hub, farm, mode):
     assert (type(copy), copy.reason) == (nacp.Failed, "processor-failed")
     lines = hub.log(record(hub, "k")).text.splitlines()
     assert lines[:2] == ["INFO mine: about to fail with boom", "Traceback (most recent call last):"]
-    assert "tasks.py" in lines[2] and lines[-1] == "ValueError: boom"
+    assert "tasks.py" in lines[2] and lines[-1] == "ValueError"
 
 
 def test_refusals_carry_their_reason_codes(hub):

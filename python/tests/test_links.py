@@ -52,16 +52,6 @@ def test_a_gateway_routes_to_any_worker_or_to_a_named_one(app, farm):
             gateway.queues()
 
 
-def test_a_worker_that_isolates_its_users_gives_each_its_own_keys(app):
-    secrets = {"ann": "one", "bob": "two"}
-    with nacp.work(app, listen="127.0.0.1:0", secrets=secrets, isolate_users=True) as worker:
-        for name, secret in secrets.items():
-            with nacp.connect(worker.target, name=name, auth=secret) as peer:
-                assert peer.run("echo", name, key="k").result() == name
-    with pytest.raises(ValueError, match="cannot isolate users"):
-        nacp.work(app, listen="127.0.0.1:0", isolate_users=True)
-
-
 def test_secrets_admit_apps_and_only_listed_workers_get_jobs(app, farm):
     secrets = {"me": "one", "workers/*": "two"}
     with nacp.start_hub(farm.folder / "jobs.redb", ["echo"], secrets=secrets, workers=["workers/*"]) as hub:
@@ -80,7 +70,9 @@ def test_secrets_admit_apps_and_only_listed_workers_get_jobs(app, farm):
 
 def test_forever_outlasts_a_refusal(api, app, farm, reserved_address, caplog):
     def start(secret):
-        return nacp.start_hub(farm.folder / "jobs.redb", ["echo"], listen=reserved_address, secrets={"team/*": secret})
+        return nacp.start_hub(
+            farm.folder / "jobs.redb", ["echo"], listen=reserved_address, secrets={"team/*": secret}, workers=["team/*"]
+        )
 
     def logged(*words):
         return sum(all(word in line for word in words) for line in caplog.messages)
@@ -103,7 +95,9 @@ def test_certificates_authenticate_both_sides(app, farm):
     for apps in ([], ["hub", "me", "one"]):
         assert farm.run(CLI, "keys", "--dir", "keys", *apps)[0] == 0
     tls = nacp.Tls(keys=farm.folder / "keys")
-    with nacp.start_hub(farm.folder / "jobs.redb", ["echo"], listen="tls://127.0.0.1:0", tls=tls) as hub:
+    with nacp.start_hub(
+        farm.folder / "jobs.redb", ["echo"], listen="tls://127.0.0.1:0", tls=tls, workers=["one"]
+    ) as hub:
         with nacp.work(app, hub.target, name="one", tls=tls), nacp.connect(hub.target, name="me", tls=tls) as me:
             assert me.run("echo", 1).result() == 1
         with pytest.raises(nacp.ConnectError):
@@ -114,7 +108,7 @@ def test_a_hub_with_certificates_and_secrets_accepts_either(farm):
     for apps in ([], ["hub", "me"]):
         assert farm.run(CLI, "keys", "--dir", "keys", *apps)[0] == 0
     tls, ca = nacp.Tls(keys=farm.folder / "keys"), nacp.Tls(ca=farm.folder / "keys/ca.pem")
-    options = {"listen": "tls://127.0.0.1:0", "tls": tls, "secrets": {"guest": "one"}}
+    options = {"listen": "tls://127.0.0.1:0", "tls": tls, "secrets": {"guest": "one"}, "operators": ["me", "guest"]}
     with nacp.start_hub(farm.folder / "jobs.redb", ["echo"], **options) as hub:
         for identity in ({"name": "me", "tls": tls}, {"name": "guest", "tls": ca, "auth": "one"}):
             with nacp.connect(hub.target, **identity) as peer:

@@ -51,7 +51,7 @@ def errors_after(hub, farm, ways, *flags):
     for way in ways:
         with pytest.raises(nacp.Failed, match=f"OSError: {way}"):
             hub.run("fails", way, key=way).result()
-        assert hub.log(record(hub, way)).text.endswith(f"OSError: {way}\n")
+        assert hub.log(record(hub, way)).text.endswith("\nOSError\n")
     worker.kill()
     return worker.communicate(timeout=PATIENCE)[1].splitlines()
 
@@ -66,7 +66,9 @@ def test_each_failure_is_shown_once_whatever_the_module_does_to_logging(hub, far
 
 
 def test_only_the_log_level_hides_a_failure(hub, farm):
-    assert [it for it in errors_after(hub, farm, ["root-level"], "--log-level", "error") if "OSError" in it] == []
+    [line] = (it for it in errors_after(hub, farm, ["root-level"], "--log-level", "error") if "OSError" in it)
+    # Without this line, an outsider's error id would lead nowhere.
+    assert "ERROR nacp: a handler failed error_id=" in line
 
 
 def test_a_worker_in_a_program_enables_the_logger_that_dictconfig_has_disabled(hub, caplog, monkeypatch):

@@ -56,19 +56,24 @@ def test_two_processes_start_follow_and_abort_a_job_across_a_restart_of_the_hub(
         until(lambda: one.get("june").json()["stage"] == "aborted")
 
 
-@pytest.mark.parametrize("is_shared", [True, False], ids=["as-shipped", "without-shared-jobs"])
-def test_one_process_lists_and_aborts_the_jobs_of_another_only_with_shared_jobs(farm, empty_store, is_shared):
+@pytest.mark.parametrize("is_shared", [True, False], ids=["as-shipped", "apart"])
+def test_one_process_lists_and_aborts_the_jobs_of_another_unless_kept_apart(farm, empty_store, is_shared):
     for apps in ([], ["hub", "backend/*"]):
         assert farm.run(CLI, "keys", "--dir", "keys", *apps)[0] == 0
     text = (ROOT / "deploy/hub.toml").read_text().replace("/var/lib/nacp/", "")
     text = text.replace("[::]:7420", "127.0.0.1:0").replace(":9420", ":0")
-    (farm.folder / "hub.toml").write_text(text if is_shared else text.replace("shared-jobs = true", ""))
+    (farm.folder / "hub.toml").write_text(
+        text if is_shared else text.replace('run = ["train"]', "shared-jobs = false\nrun = '*'")
+    )
     shutil.copy(empty_store, farm.folder / "jobs.redb")
     _, address = farm.service("hub", "hub.toml")
-    identity = {"name": "backend/*", "tls": nacp.Tls(keys=farm.folder / "keys")}
-    with nacp.connect(f"hub@{address}", **identity) as one, nacp.connect(f"hub@{address}", **identity) as other:
+    keys = farm.folder / "keys"
+    [certificate] = keys.glob("backend*.pem")
+    tls = nacp.Tls(ca=keys / "ca.pem", identity=(certificate, certificate.with_suffix(".key")))
+    names = ["backend/*"] * 2 if is_shared else ["backend/1", "backend/2"]
+    one, other = (nacp.connect(f"hub@{address}", name=name, tls=tls) for name in names)
+    with one, other:
         one.submit("train", ["k"], key=str, batch="june")
         assert [it.key for it in other.history()] == (["k"] if is_shared else [])
-        report = other.abort(batch="june")
-        assert (report.applied, report.denied) == ((1, 0) if is_shared else (0, 1))
+        assert other.abort(name="train").applied == (1 if is_shared else 0)
         assert record(one, "k").stage == ("aborted" if is_shared else "queued")
