@@ -208,6 +208,15 @@ test("20.2.7: the links of a principal share its limit of jobs, and give way tog
   assert.equal(dropped[0], "phone");
 });
 
+test("20.2.7: the ids of a prefix have one share of the retained outcomes", async (t) => {
+  const { as } = await bank(t, { admit: () => true, limits: { maxResults: 4 } });
+  const ann = await as("ann");
+  const both = async () => [await statement(ann, "may"), await statement(ann, "june")];
+  await both();
+  for (const n of [1, 2, 3, 4]) await statement(await as(`bob/${n}`));
+  assert.deepEqual(await both(), ["1 for ann", "2 for ann"]);
+});
+
 test("20.3.1: a native app is sent the hash of its user's name, and a foreign one no tag", async (t) => {
   const tag = async (admit, info) => registered(await scenario(t, { admit }).connect(info)).user;
   assert.equal(await tag(() => ({ principal: "änn" }), native("1")), tagOf("user:änn"));

@@ -7,7 +7,15 @@
  * @param {string} app
  */
 export function covers(names, app) {
-  return names.includes(app) || names.includes(app.replace(/\/[^/]*$/, "/*"));
+  return names.includes(app) || names.includes(prefixOf(app));
+}
+
+/**
+ * Returns `worker/*` for `worker/7`, and a name without a prefix as it is.
+ * @param {string} app
+ */
+export function prefixOf(app) {
+  return app.replace(/\/[^/]*$/, "/*");
 }
 
 /**

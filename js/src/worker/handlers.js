@@ -8,11 +8,12 @@ import { describe, isInternal } from "./failure.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "../base/limits.js";
 import { Listing } from "./listing.js";
+import { prefixOf } from "../base/names.js";
 import { Run, seal, shownTo } from "../jobs/run.js";
 import { OPEN } from "../wire/segment.js";
 import { Slots } from "./slots.js";
 import { enforceLimit, runWithStreams } from "../jobs/streamrun.js";
-import { ownerOf, scopeOf, subjectOf } from "../link/user.js";
+import { hasPrincipal, ownerOf, scopeOf, subjectOf } from "../link/user.js";
 import { fits, parsePayload } from "../wire/validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
@@ -189,7 +190,7 @@ export class Handlers {
         if (this.#isDraining) return link.respond(id, { ...DRAINING, kind });
         // No later process could find the job, so repeating its key would run it again.
         if (link.hasGeneratedId && ownerOf(link.user) === link.app) return link.refuse(id, { kind, reason: "forbidden", error: TRANSIENT_OWNER });
-        const limit = this.#keyed.exceededLimit(payerOf(link));
+        const limit = this.#keyed.exceededLimit(payerOf(link).source);
         if (limit) return link.refuse(id, { kind, reason: "limit-reached", limit });
         const run = new Run(request, link);
         const started = this.#keyed.add(keyed, payerOf(link), run);
@@ -265,7 +266,7 @@ export class Handlers {
     if (!keys) return link.refuse(id, { kind, reason: "malformed" });
     const [isOffered, scope] = [this.#tables.event.has(name), scopeOf(link.user)];
     const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get({ scope, name, key })?.state]) || "unknown");
-    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting && !this.#keyed.exceededLimit(payerOf(link)), jobs } });
+    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting && !this.#keyed.exceededLimit(payerOf(link).source), jobs } });
   }
 
   /** Another worker has taken over the job. */
@@ -345,9 +346,11 @@ function parseKeyed({ id, target, payload }) {
   return mark && { name: mark.name, mode: mark.mode, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
 }
 
-/** Returns whose limits a link's keyed jobs count against. An owner has any number of links. */
-function payerOf(link) {
-  return link.user.role === "verified" ? scopeOf(link.user) : link.source;
+/** Returns whose limits a link's keyed jobs count against. An owner has any number of links, and one credential may cover a prefix. */
+function payerOf({ user, source }) {
+  if (user.role !== "verified") return { source, share: source };
+  const scope = scopeOf(user);
+  return { source: scope, share: hasPrincipal(user) ? scope : prefixOf(scope) };
 }
 
 /** Returns why a request does not fit the streams of its handler, if so (specification, rule 17.1.4). */

@@ -30,7 +30,8 @@ const MAX_SUBMISSIONS = 16;
  * @typedef {object} KeyedJob
  * @property {string} id
  * @property {"active" | "succeeded" | "failed" | "aborted"} state
- * @property {string} source The consumer that its outcome is charged to.
+ * @property {string} source The consumer that it counts against while it is active.
+ * @property {string} share The one that its outcome is charged to.
  * @property {Set<string>} submissions The first one started the job.
  * @property {boolean} isReported Whether a caller knows of the failure or abort.
  * @property {string} [digest]
@@ -68,7 +69,7 @@ function lookUp(job, { mode, digest }) {
 export class KeyedJobs {
   /** @type {Map<string, KeyedJob>} */
   #jobs = new Map();
-  /** @type {Map<string, { jobs: Set<KeyedJob>, bytes: number }>} Finished jobs by source, oldest first. */
+  /** @type {Map<string, { jobs: Set<KeyedJob>, bytes: number }>} Finished jobs by share, oldest first. */
   #retained = new Map();
   /** @type {Map<string, number>} The number of unfinished jobs by source. */
   #active = new Map();
@@ -129,15 +130,15 @@ export class KeyedJobs {
   /**
    * Adds an active job in place of any outcome with its key.
    * @param {KeyedRequest} request
-   * @param {string} source
+   * @param {Pick<KeyedJob, "source" | "share">} payer
    * @param {KeyedJob["run"]} run
    */
-  add(request, source, run) {
+  add(request, { source, share }, run) {
     const { digest, submission } = request;
     const previous = this.get(request);
     if (previous) this.#discard(previous);
     /** @type {KeyedJob} */
-    const job = { id: idOf(request), state: "active", source, submissions: new Set([submission]), isReported: false, digest, run };
+    const job = { id: idOf(request), state: "active", source, share, submissions: new Set([submission]), isReported: false, digest, run };
     this.#jobs.set(job.id, job);
     this.#active.set(source, (this.#active.get(source) ?? 0) + 1);
     return job;
@@ -204,14 +205,14 @@ export class KeyedJobs {
    * @param {1 | -1} sign
    */
   #account(job, sign) {
-    const share = this.#retained.get(job.source) ?? { jobs: new Set(), bytes: 0 };
+    const share = this.#retained.get(job.share) ?? { jobs: new Set(), bytes: 0 };
     const bytes = sign * (job.outcome?.payload.length ?? 0);
     this.#count += sign;
     this.#bytes += bytes;
     share.bytes += bytes;
     if (sign > 0) share.jobs.add(job);
     else share.jobs.delete(job);
-    if (share.jobs.size > 0) this.#retained.set(job.source, share);
-    else this.#retained.delete(job.source);
+    if (share.jobs.size > 0) this.#retained.set(job.share, share);
+    else this.#retained.delete(job.share);
   }
 }
