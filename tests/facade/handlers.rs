@@ -42,7 +42,9 @@ over_both! {
                 .await
                 .unwrap_err();
             assert_eq!(error.why(), Some("processor-failed"));
-            assert_eq!(error.remote_error().as_deref(), Some("the handler panicked: burst"));
+            let text = error.remote_error().unwrap();
+            let id = text.strip_prefix("the handler panicked: internal error ");
+            assert_eq!(id.map(str::len), Some(16), "{text}");
             let mut job = client.run("server", "panic", &()).await?;
             let error = within("the answer", job.response::<()>()).await.unwrap_err();
             assert_eq!(error.why(), Some("processor-failed"));

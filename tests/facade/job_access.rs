@@ -41,7 +41,7 @@ async fn only_an_app_with_permission_to_offer_receives_work() -> Outcome {
     let (net, grants) = (network(), Grants::default());
     let hub = net.server("hub").rights(grants.clone()).start().await?;
     let _guest = connected(net.node("guest").job("payroll", payroll), &hub).await?;
-    assert_eq!(dispatch(&hub).await?, "guest");
+    assert_eq!(dispatch(&hub).await, Err(RequestError::NoWorker));
 
     grants.set(app("worker/*"), Allowed::default().offer("payroll"));
     assert_eq!(dispatch(&hub).await, Err(RequestError::NoWorker));

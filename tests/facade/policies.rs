@@ -9,7 +9,10 @@ use nacp_test_support::heard::Heard;
 use crate::support::{Net, Outcome, target};
 
 fn as_ann(_: &Applicant) -> Admission {
-    Admission::admit().principal("ann").value(7_u8)
+    Admission::admit()
+        .principal("ann")
+        .verified_id()
+        .value(7_u8)
 }
 
 struct AsAnn;
@@ -65,17 +68,17 @@ async fn each_sets_a_principal_and_a_value() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_sets_the_value_of_an_app_that_was_addressed_first() -> Outcome {
+async fn each_sets_them_for_an_app_that_was_addressed_first() -> Outcome {
     for policy in POLICIES {
         let [_a, b, _gateway] = behind_gateway(policy).await;
-        let found: (Option<String>, u8) = b.request("a", "whoami", &()).await?;
-        assert_eq!(found, (None, 7));
+        let found: (String, u8) = b.request("a", "whoami", &()).await?;
+        assert_eq!(found, ("ann".to_owned(), 7));
     }
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closure_that_returns_a_decision_is_not_asked_about_such_an_app() -> Outcome {
+async fn a_closure_that_returns_a_decision_is_asked_about_such_an_app_too() -> Outcome {
     let asked = Heard::default();
     let heard = asked.clone();
     let refuse = move |_: &Applicant| {
@@ -83,7 +86,8 @@ async fn a_closure_that_returns_a_decision_is_not_asked_about_such_an_app() -> O
         Decision::Refuse
     };
     let [_a, b, _gateway] = behind_gateway(|app| app.policy(refuse)).await;
-    let found: (Option<String>, Option<u8>) = b.request("a", "whoami", &()).await?;
-    assert_eq!((found, asked.len()), ((None, None), 0));
+    let refusal = b.request::<()>("a", "whoami", &()).await.unwrap_err();
+    assert_eq!(refusal.why(), Some("forbidden"));
+    assert_ne!(asked.len(), 0);
     Ok(())
 }

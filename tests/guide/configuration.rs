@@ -69,6 +69,7 @@ fn link_options_match() {
         "decl",
         "has_fabric",
         "is_gateway",
+        "is_id_generated",
         "longest_backoff",
         "rights",
         "system_memory",

@@ -1,11 +1,11 @@
 //! Invariant 12: one job or caller does not harm another.
 
-use nacp::auth::{Allowed, Grants};
+use nacp::auth::{Applicant, Decision};
 use nacp::{Builder, HandlerError, JobContext, NApp, Payload};
-use nacp_test_support::logs::{assert_logged, count_logged};
+use nacp_test_support::logs::assert_logged;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, results, secs, submit};
+use crate::cluster::{Cluster, Outcome, join, pass, result, results, secs, submit};
 use crate::work::{key, work};
 
 in_each_topology! {
@@ -15,7 +15,6 @@ in_each_topology! {
     one_caller_cannot_take_all_slots_and_a_refusal_names_the_limit,
     one_caller_cannot_evict_the_results_of_another,
     retained_results_are_limited_by_size,
-    unrestricted_offering_under_permissions_warns_once,
 }
 
 async fn assert_refused(caller: &NApp, id: u32, limit: &str) {
@@ -124,21 +123,21 @@ async fn one_caller_cannot_take_all_slots_and_a_refusal_names_the_limit(
 }
 
 async fn one_caller_cannot_evict_the_results_of_another(cluster: &mut Cluster) -> Outcome {
-    let grants = Grants::new(Allowed::everything());
-    grants.set(nacp::AppId::new("modest")?, Allowed::everything());
+    let policy = |_: &Applicant| Decision::Admit;
     cluster
-        .worker_with("a", |builder| builder.max_results(4).rights(grants))
+        .worker_with("a", |builder| builder.max_results(4).policy(policy))
         .await;
     let (greedy, modest) = (
         cluster.caller("greedy").await,
         cluster.caller("modest").await,
     );
+    let caller = |id| if id == 0 { &modest } else { &greedy };
     for id in 0..10 {
-        result(submit(if id == 0 { &modest } else { &greedy }, work(id, 1)).await).await?;
+        result(submit(caller(id), work(id, 1)).await).await?;
     }
     let mut retained = Vec::new();
     for id in 0..10 {
-        retained.extend(join(&modest, id).await);
+        retained.extend(join(caller(id), id).await);
     }
     assert_eq!(retained, [0, 7, 8, 9]);
     assert_logged(&["key-1", "max_results"]);
@@ -166,19 +165,5 @@ async fn retained_results_are_limited_by_size(cluster: &mut Cluster) -> Outcome 
         assert_eq!(joined.response::<String>().await.is_ok(), is_retained);
     }
     assert_logged(&["key-0", "max_result_bytes"]);
-    Ok(())
-}
-
-async fn unrestricted_offering_under_permissions_warns_once(cluster: &mut Cluster) -> Outcome {
-    cluster.worker("a").await;
-    let caller = cluster
-        .caller_with("caller", |builder| {
-            builder.rights(Grants::new(Allowed::everything()))
-        })
-        .await;
-    for id in 0..2 {
-        assert_eq!(result(dispatch(&caller, work(id, 1))).await, Ok(id));
-    }
-    assert_eq!(count_logged("any app may offer"), 1);
     Ok(())
 }

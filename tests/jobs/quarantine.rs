@@ -77,7 +77,7 @@ async fn a_bad_record_is_kept_and_does_not_block_the_others(cluster: &mut Cluste
     let intact = disk.state().entries.clone();
     let fields: Vec<_> = intact
         .keys()
-        .filter(|entry| entry.ends_with(b"key-1"))
+        .filter(|entry| entry.windows(5).any(|it| it == b"key-1"))
         .collect();
     assert_eq!(fields.len(), 3, "header, argument and checkpoint");
     for field in fields {

@@ -30,7 +30,10 @@ impl Policy {
 }
 
 fn user(name: &'static str) -> Admission {
-    Admission::admit().principal(name).value(User(name))
+    Admission::admit()
+        .principal(name)
+        .verified_id()
+        .value(User(name))
 }
 
 async fn start(server: Builder) -> (NApp, NApp, Arc<Policy>) {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp::auth::{Applicant, Decision};
+use nacp::auth::{Allowed, Applicant, Decision, Grants};
 use nacp::connection::{
     Channel, Listener, MemoryTransport, Stages, Target, Transport, TransportError,
 };
@@ -301,6 +301,7 @@ async fn a_refusal_interrupts_the_attempts_of_a_hub() {
     let store = nacp::store::JobStore::open(folder.path().join("jobs")).unwrap();
     let hub = site
         .listener()
+        .rights(Grants::new(Allowed::default().offer("work")))
         .hub(store, nacp::hub::HubConfig::new(["work"]))
         .start()
         .await

@@ -64,9 +64,10 @@ async fn a_forwarded_error_keeps_its_code_and_value() {
 #[tokio::test(start_paused = true)]
 async fn a_forwarded_refusal_does_not_claim_that_no_work_was_done() {
     let leaf = failing(HandlerError::rejected("busy")).await;
+    let error = RequestError::from(through_a_second_service(leaf).await);
     assert_eq!(
-        through_a_second_service(leaf).await,
-        untyped(HandlerError::failed("refused: busy"))
+        (error.why(), error.to_string()),
+        (Some("processor-failed"), "failed: refused: busy".to_owned())
     );
 }
 

@@ -125,10 +125,10 @@ async fn middleware_sees_a_handlers_panic_and_its_own_is_caught() {
             Err(RequestError::Panicked(_))
         ));
     }
-    assert_eq!(
-        log.take().await,
-        ["a client inner", "a: the handler panicked: boom"]
-    );
+    let [entered, failed] = log.take().await.try_into().unwrap();
+    assert_eq!(entered, "a client inner");
+    let id = failed.strip_prefix("a: the handler panicked: internal error ");
+    assert_eq!(id.map(str::len), Some(16), "{failed}");
 }
 
 #[tokio::test(start_paused = true)]

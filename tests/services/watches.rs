@@ -396,7 +396,11 @@ async fn a_disconnect_or_a_termination_ends_a_watch() {
 #[tokio::test(start_paused = true)]
 async fn a_watch_does_not_pass_to_another_principal() {
     static USER: Mutex<&str> = Mutex::new("first");
-    let policy = async |_| Admission::admit().principal(*USER.lock().unwrap());
+    let policy = async |_| {
+        Admission::admit()
+            .principal(*USER.lock().unwrap())
+            .verified_id()
+    };
     let (site, server, app, _) = feed_with(|it| it.policy_with(policy)).await;
     app.add_handlers(site.clone().into_handlers()).unwrap();
     let mut level = FeedClient::new(&server, "client").level();

@@ -139,13 +139,10 @@ async fn a_panic_follows_the_items_even_beyond_the_window() {
     let apps = Apps::with(|app| app.job("crash", crash)).await;
     let (_, output, mut job) = apps.open::<(), String>("crash").await;
     assert_eq!(unless_blocked(job.response::<()>()).await, None);
-    assert!(
-        drain(output).await
-            == (
-                vec!["x".repeat(200_000)],
-                "failed: the handler panicked: oops".into()
-            )
-    );
+    let (items, error) = drain(output).await;
+    assert!(items == ["x".repeat(200_000)]);
+    let id = error.strip_prefix("failed: the handler panicked: internal error ");
+    assert_eq!(id.map(str::len), Some(16), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
