@@ -48,7 +48,7 @@ impl Placement {
             .filter(|entry| ledger.catalog().has_name(&entry.name))
             .partition(|entry| io.node.may_offer(app, &entry.name));
         if let Some(entry) = denied.first() {
-            tracing::warn!(%app, job = %entry.name, "ignoring a worker that may not offer this job: grant it `Allowed::offer`, or `offer` in the configuration file");
+            tracing::warn!(%app, job = %entry.name, "ignoring a worker that may not offer this job: add `offer = [{:?}]` under [apps.{:?}] in the configuration file, or grant it `Allowed::offer`, or the option `workers`", entry.name.as_str(), app.kind().as_ref().unwrap_or(app).as_str());
         }
         if offers.is_empty() && self.attempts.workers.get(app).is_none() {
             return false;
