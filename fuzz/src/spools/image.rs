@@ -15,7 +15,7 @@ const MAX_STEPS: usize = 256;
 const OTHER_NAMES: [&str; 8] = [
     MARKER,
     "nacp-spool-0",
-    "nacp-spool-2",
+    "nacp-spool-3",
     "nacp-spool-4294967296",
     "lock",
     "reserve",

@@ -94,7 +94,7 @@ pub(crate) fn check_format(files: &[(String, u64)]) -> Result<(), OpenErrorKind>
     let is_ours = |name| name == LOCK || name == RESERVE || SegmentName::parse(name).is_some();
     match formats.max() {
         Some(1..=FORMAT) => Ok(()),
-        Some(newer @ FORMAT..) => Err(OpenErrorKind::NewerFormat(newer)),
+        Some(newer) if newer > FORMAT => Err(OpenErrorKind::NewerFormat(newer)),
         _ if names.all(|name| is_harmless(name) || is_ours(name)) => Ok(()),
         _ => Err(OpenErrorKind::NotASpool),
     }

@@ -311,14 +311,15 @@ fn a_main_that_returns_saves_its_removals_and_unlocks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_is_delivered_although_the_user_of_its_device_has_changed() {
+async fn for_any_user_a_record_is_delivered_although_the_user_of_its_device_has_changed() {
     let site = Site::new().await;
     let serve = async |user| {
         let policy = move |_| std::future::ready(nacp::auth::Admission::admit().principal(user));
         let server = site.server("control").policy_with(policy);
         server.listen("here").start().await.unwrap()
     };
-    let (server, spool) = (serve("ann").await, site.open().await);
+    let server = serve("ann").await;
+    let spool = site.builder().any_user().open().await.unwrap();
     site.report(&spool, [0]).await;
     drain(&spool).await;
     server.terminate_now();

@@ -49,14 +49,14 @@ async fn a_file_a_foreign_folder_and_a_newer_format_are_refused_and_left_alone()
     fs::create_dir(&site.path).unwrap();
     fs::write(site.path.join("notes.txt"), "").unwrap();
     assert!(matches!(refusal().await.kind(), OpenErrorKind::NotASpool));
-    fs::write(site.path.join("nacp-spool-2"), "").unwrap();
+    fs::write(site.path.join("nacp-spool-3"), "").unwrap();
     assert!(matches!(
         refusal().await.kind(),
-        OpenErrorKind::NewerFormat(2)
+        OpenErrorKind::NewerFormat(3)
     ));
     assert_eq!(
         Vec::from_iter(names(&site.path)),
-        ["nacp-spool-2", "notes.txt"]
+        ["nacp-spool-3", "notes.txt"]
     );
 
     let orphan = Spool::open(&site.app, site.path.join("a/b"))
@@ -87,7 +87,7 @@ async fn stray_files_in_a_spool_are_ignored_and_kept() {
         &format!("{segment}.bak"),
         "lock",
         "lost+found",
-        "nacp-spool-1",
+        "nacp-spool-2",
         "reserve",
     ];
     assert_eq!(Vec::from_iter(names(&site.path)), expected);
@@ -218,6 +218,9 @@ async fn format_1_opens_whole() {
         (depth(&spool.status()), spool.status().evicted),
         ((2, 1), 1)
     );
+    // A reader of format 1 refuses the folder from now on.
+    let markers = ["nacp-spool-1", "nacp-spool-2"].map(|it| site.path.join(it).exists());
+    assert_eq!(markers, [false, true]);
     let letter = spool.dead_letters().next().await.unwrap().unwrap();
     assert_eq!(letter.error, "failed: no");
     spool.retry([letter]).await.unwrap();

@@ -10,3 +10,4 @@ mod headers;
 mod metrics;
 mod short_connections;
 mod site;
+mod users;
