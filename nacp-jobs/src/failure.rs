@@ -11,6 +11,9 @@ pub(crate) const KEY_IN_USE: &str = "key-in-use";
 /// What a worker must do to accept a hub that it has not dialled.
 pub(crate) const GRANT_ATTEMPTS: &str = "grant the hub `NApp.attempt` at the worker, with `Allowed::run` in Rust, `--hub` in `nacp-cli work`, or the option `hubs`";
 
+/// The id of every internal error of a store, whose journal logs them.
+pub(crate) const STORE: &str = "job-store";
+
 /// The kind of the refusal that gives a queued job back to its dispatcher.
 pub(crate) const RECALLED: &str = "recalled";
 
@@ -137,6 +140,14 @@ impl Failure {
 
     pub(crate) fn answer(&self, why: &str) -> Answer {
         Answer::not_ok(why, crate::wire::encode(self))
+    }
+
+    /// Creates the failure of a request that needs a failing store. Its cause may name a path or a database.
+    pub(crate) fn of_store(error: String) -> Self {
+        Self {
+            error_id: Some(Text::from_static(STORE)),
+            ..Self::new(error).unavailable()
+        }
     }
 
     pub(crate) const fn unavailable(mut self) -> Self {

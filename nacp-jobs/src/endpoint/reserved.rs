@@ -20,7 +20,7 @@ impl Endpoint {
     pub(super) fn serve_reserved(&mut self, request: &Requested) -> bool {
         let served = match request.target.as_deref().unwrap_or_default() {
             wire::JOBS => Ok(Some(encode(&self.list(&request.from)))),
-            wire::HEALTH => Ok(Some(encode(&self.health()))),
+            wire::HEALTH => Ok(Some(self.serve_health(request))),
             wire::LINKS => {
                 self.io.node.measure(self.io.now, MEASURED);
                 Ok(Some(encode(&Links::of(&self.io.node))))
@@ -53,6 +53,16 @@ impl Endpoint {
             );
         }
         true
+    }
+
+    fn serve_health(&self, request: &Requested) -> Payload {
+        let mut health = self.health();
+        if let Some(error) = &mut health.store_error
+            && self.io.is_outsider(&request.from)
+        {
+            *error = failure::withheld(failure::STORE);
+        }
+        encode(&health)
     }
 
     fn serve_control(&mut self, request: &Requested) -> Result<(), Answer> {

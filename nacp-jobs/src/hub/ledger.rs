@@ -172,12 +172,12 @@ impl Ledger {
 
     /// Refuses work that would pile up in memory behind a failing store.
     pub(super) fn check_store(&self) -> Result<(), Answer> {
-        let error = match self.store.error() {
-            _ if self.is_closed => "the hub is shutting down".to_owned(),
-            Some(error) => format!("the job store is failing: {error}"),
+        let failure = match self.store.error() {
+            _ if self.is_closed => Failure::new("the hub is shutting down").unavailable(),
+            Some(error) => Failure::of_store(format!("the job store is failing: {error}")),
             None => return Ok(()),
         };
-        Err(Failure::new(error).unavailable().rejected())
+        Err(failure.rejected())
     }
 
     /// As [`check_store`](Self::check_store), for a request that only reads. An operator exports from a full store before deleting.

@@ -71,6 +71,15 @@ pub(crate) fn includes(scope: Option<&Text>, other: Option<&Text>) -> bool {
     scope == other || owner.is_some_and(|owner| other.is_none_or(|other| other == owner))
 }
 
+/// Returns whose share of the retained outcomes a scope uses. One credential can claim every id under its prefix.
+pub(crate) fn share(scope: &Text) -> Text {
+    let is_principal = scope.trim_start_matches(MARK).starts_with("user:");
+    match scope.rfind('/').filter(|_| !is_principal) {
+        Some(slash) => Text::new(&scope[..=slash]),
+        None => scope.clone(),
+    }
+}
+
 /// Returns the verified owner whose scope this is.
 pub(crate) fn owner(scope: Option<&Text>) -> Option<AppId> {
     let scope = scope?;
@@ -85,6 +94,13 @@ pub(crate) fn owner(scope: Option<&Text>) -> Option<AppId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_ids_of_a_prefix_have_one_share_and_each_principal_its_own() {
+        let scopes = ["\0bob/1", "\0bob/*", "\0user:a/1", "\0ann"];
+        let shares = scopes.map(|it| share(&Text::new(it)));
+        assert_eq!(shares, ["\0bob/", "\0bob/", "\0user:a/1", "\0ann"]);
+    }
 
     #[test]
     fn a_scope_names_its_verified_owner() {

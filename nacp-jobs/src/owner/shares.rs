@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
-/// Each [scope](super::scope)'s retained outcomes. `K` identifies one, and sorts the oldest first.
+use super::scope;
+
+/// The retained outcomes of each [share](scope::share). `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
 pub(crate) struct Shares<K> {
     count: usize,
@@ -43,7 +45,7 @@ impl<K: Ord + Copy> Shares<K> {
         outcomes: impl IntoIterator<Item = (K, u64)>,
     ) {
         let (mut count, mut total) = (0, 0);
-        self.change(owner.cloned(), |ids, bytes| {
+        self.change(owner.map(scope::share), |ids, bytes| {
             for (id, len) in outcomes {
                 ids.insert(id);
                 (count, total) = (count + 1, total + len);
@@ -59,7 +61,7 @@ impl<K: Ord + Copy> Shares<K> {
 
     pub(crate) fn remove(&mut self, owner: Option<&Text>, id: K, len: u64) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - len);
-        self.change(owner.cloned(), |ids, bytes| {
+        self.change(owner.map(scope::share), |ids, bytes| {
             ids.remove(&id);
             *bytes -= len;
         });

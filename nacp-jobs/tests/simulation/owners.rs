@@ -35,6 +35,7 @@ impl Run {
             let credential = self.rng.pick(&Credential::ALL);
             self.log_in(app, credential);
         }
+        self.check();
     }
 
     fn submit(&mut self, app: usize) {
@@ -107,8 +108,12 @@ impl Run {
             _ if self.rng.one_in(3) => self.restart(),
             _ => {}
         }
-        self.model
-            .check(self.network.take_starts(), self.network.take_outcomes());
+        self.check();
+    }
+
+    fn check(&mut self) {
+        let (starts, outcomes) = (self.network.take_starts(), self.network.take_outcomes());
+        self.model.check(starts, outcomes);
     }
 }
 

@@ -39,6 +39,7 @@ use run::Run;
 const FULL_SEEDS: u64 = 400;
 
 const RARE_SEEDS: &[u64] = &[
+    1062,
     2299,
     9894,
     1_925_221_441,

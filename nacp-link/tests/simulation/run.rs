@@ -224,7 +224,7 @@ impl Run {
                 let verdict = self.verdict(host, &asked);
                 self.record_verdict(host, &asked, verdict);
                 if self.plan.has_terms() {
-                    let terms = self.terms(&asked);
+                    let terms = self.terms(host, &asked);
                     self.world
                         .node(host)
                         .handle_admitted(now, asked.id, verdict, terms);

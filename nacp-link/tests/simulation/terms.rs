@@ -17,8 +17,11 @@ impl Run {
     }
 
     /// The principal changes with each restart, and with time. The value repeats it.
-    pub(super) fn terms(&self, asked: &Authorize) -> Terms {
-        let era = self.world.at().min(self.plan.healed()).as_secs() / 70;
+    ///
+    /// The gateways agree on each process. One that is two users at once rightly loses its link when its route changes (20.1.5).
+    pub(super) fn terms(&self, host: Host, asked: &Authorize) -> Terms {
+        let is_gateway = self.world.sites[host].node.is_gateway();
+        let era = self.world.at().min(self.plan.healed()).as_secs() / 70 * u64::from(!is_gateway);
         let process = self.host_of(&asked.app).map_or(0, |host| self.boots[host]);
         let user = (process + era) % 3;
         let mut terms = Terms::default();

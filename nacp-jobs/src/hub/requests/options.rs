@@ -15,7 +15,8 @@ use crate::hub::ledger::{Inherited, Ledger};
 use crate::hub::rights::{check_priority, may_see};
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::owner::access;
+use crate::owner::{access, scope};
+use crate::wire::history::JobStage;
 use crate::wire::options::JobOptions;
 
 /// A longer delay, in milliseconds, waits for its date. A timer would shorten it.
@@ -85,7 +86,21 @@ pub(super) fn check_awaited(
     scope: Option<&Text>,
     batch: &str,
 ) -> Result<(), Answer> {
-    let groups = ledger.catalog().batches().in_scope(batch, scope);
+    let batches = ledger.catalog().batches();
+    // An app's private keys do not say who its user is, so the job would start before these.
+    if batches.named(batch).any(|(group, members)| {
+        let other = group.scope.as_ref();
+        let mut stages = JobStage::ALL.into_iter();
+        !scope::includes(scope, other)
+            && scope::is_reached(io, app, other)
+            && stages.any(|it| it != JobStage::Succeeded && !members.stages[it as usize].is_empty())
+    }) {
+        return Err(failure::invalid(format!(
+            "this job cannot wait for all of the batch `{batch}`, which spans the hub's upgrade: submit it without a dependency \
+             once the batch has finished"
+        )));
+    }
+    let groups = batches.in_scope(batch, scope);
     let visible: Vec<_> = groups.map(|(group, _)| may_see(io, app, group)).collect();
     if !visible.contains(&true) {
         Err(failure::invalid(format!(

@@ -230,12 +230,16 @@ pub(super) fn batch_infos(
     let index = ledger.catalog().batches();
     let named = batch.into_iter().flat_map(|batch| index.named(batch));
     let named = named.filter(|(group, _)| may_see(io, app, group));
-    let names = ledger
-        .catalog()
-        .names()
-        .filter(|name| batch.is_none() && access::may_list(io, app, name));
+    let names = ledger.catalog().names().filter(|name| {
+        batch.is_none() && (access::may_list(io, app, name) || access::may_run(io, app, name))
+    });
+    // A batch that strangers share, or that has no owner, is only for those who know its name.
+    let is_own = |scope| scope::is_private(scope) && scope::is_reached(io, app, scope);
+    let newest = index.newest(names).take(MAX_SCANNED).filter(|(group, _)| {
+        is_own(group.scope.as_ref()) || access::may_list(io, app, &group.name)
+    });
     let (mut infos, mut positions) = (Vec::<BatchInfo>::new(), BTreeMap::new());
-    for (group, members) in named.chain(index.newest(names).take(MAX_SCANNED)) {
+    for (group, members) in named.chain(newest) {
         let position = *positions
             .entry((&group.batch, &group.name))
             .or_insert(infos.len());

@@ -242,9 +242,7 @@ impl Worker {
     ) -> Result<(), Answer> {
         self.slots.check_keyed(name)?;
         if let Some(error) = self.store_error() {
-            return Err(Failure::new(format!("the job store is failing: {error}"))
-                .unavailable()
-                .rejected());
+            return Err(Failure::of_store(format!("the job store is failing: {error}")).rejected());
         }
         // A draining worker still stores a job for its next start.
         if !self.store.is_open() {

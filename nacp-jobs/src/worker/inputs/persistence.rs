@@ -128,8 +128,8 @@ impl Worker {
             let state = job.map(|job| job.state);
             match waiter {
                 Waiter::Accept => {
-                    let failure = Failure::new(format!("the job cannot be stored: {error}"));
-                    self.discard(io, id, failure.unavailable().failed());
+                    let failure = Failure::of_store(format!("the job cannot be stored: {error}"));
+                    self.discard(io, id, failure.failed());
                 }
                 // A handler that should stop is not held up by the store.
                 Waiter::Checkpoint(token)
