@@ -37,7 +37,7 @@ impl Gateway {
             set_mode(file, 0o600);
         }
         let config = "listen = [\"127.0.0.1:0\"]\nmetrics = \"127.0.0.1:0\"\n\
-            [apps.worker]\nsecret-file = \"worker\"\n[apps.client]\nsecret-file = \"client\"\n";
+            [apps.worker]\nsecret-file = \"worker\"\noffer = \"*\"\n[apps.client]\nsecret-file = \"client\"\n";
         fs::write(folder.join("gateway.toml"), config.to_owned() + more).unwrap();
         Self::run(folder, Stdio::null())
     }

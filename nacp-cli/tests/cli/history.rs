@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use nacp::auth::{Allowed, Grants};
+use nacp::auth::{Admission, Allowed, Applicant, Grants};
 use nacp::hub::HubConfig;
 use nacp::store::JobStore;
 use nacp::{HandlerError, JobContext};
@@ -79,8 +79,9 @@ fn result_never_starts_a_job_and_retry_does() {
 fn result_reads_the_chosen_job_when_keys_are_private() {
     let folder = tempfile::tempdir().unwrap();
     let store = JobStore::open(folder.path().join("jobs.redb")).unwrap();
-    let rights = Grants::new(Allowed::everything().private_keys());
+    let rights = Grants::new(Allowed::everything());
     let hub = NativePeer::start("hub", |app| {
+        let app = app.policy(|_: &Applicant| Admission::admit());
         app.hub(store, HubConfig::new(["train"])).rights(rights)
     });
     let target = hub.target();

@@ -121,7 +121,9 @@ async fn mounted_secrets_and_windows_text_are_usable() {
 #[tokio::test]
 async fn offer_selects_the_apps_that_receive_balanced_requests() {
     let folder = Folder::new();
-    let gateway = folder.gateway(&format!("{OPEN}apps.'worker/*'.offer = ['payroll']"));
+    let gateway = folder.gateway(&format!(
+        "{OPEN}apps.'*'.offer = []\napps.'worker/*'.offer = ['payroll']"
+    ));
     let worker = |name: &'static str| {
         app(name).ability("payroll", move |(): ()| async move {
             Ok::<_, HandlerError>(name)
@@ -139,16 +141,12 @@ async fn offer_selects_the_apps_that_receive_balanced_requests() {
         }
     };
     assert_served_by("worker/1").await;
+    let line = r#"add `offer = ["payroll"]` under [apps."other"]"#;
+    gateway.wait_for_log(line).await;
     let mut changes = caller.watch_members().await;
     gateway.reload(&format!(
         "{OPEN}[apps]\n'*'.offer = '*'\n'worker/*'.offer = []"
     ));
     timeout(DEADLINE, changes.next()).await.unwrap();
     assert_served_by("other").await;
-    gateway.reload(OPEN);
-    assert!(
-        gateway
-            .log()
-            .contains("every admitted app may now offer any job")
-    );
 }

@@ -74,11 +74,11 @@ fn invalid_and_ineffective_settings_are_rejected() {
         ("apps.'*'.user = 0", 2, "cannot have a credential"),
         ("apps.a.offer = ['train*']", 2, "exact names"),
         ("apps.a.run = []", 2, "cannot enforce"),
-        ("apps.a.watch = []", 2, "cannot enforce"),
+        ("apps.a.watch = ['j']", 2, "no jobs to watch"),
         ("apps.a.control = []", 2, "cannot enforce"),
-        ("apps.a.private-keys = true", 2, "cannot enforce"),
+        ("apps.a.private-keys = true", 2, "remove `private-keys`"),
         ("apps.a.shared-jobs = true", 2, "needs a prefix"),
-        ("apps.'a/*'.shared-jobs = true", 2, "a gateway owns no jobs"),
+        ("apps.a.offer = ['j']", 2, "add `offer = []`"),
     ] {
         assert_rejected(&folder, &format!("{OPEN}{setting}"), code, cause);
     }

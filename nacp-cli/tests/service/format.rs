@@ -12,7 +12,7 @@ use crate::hub::worker;
 use crate::support::{Folder, OPEN, Service, app};
 
 const HUB: &str = "hub service.toml --store jobs.redb --job train";
-const FORMAT: &str = "format 6, which release 0.2.4 and later ones can open";
+const FORMAT: &str = "format 7, which release 0.3.0 and later ones can open";
 
 async fn hub_with_a_batch(folder: &Folder) -> Service {
     folder.write("service.toml", OPEN);
@@ -56,7 +56,7 @@ async fn a_check_prints_the_format_and_changes_no_byte_even_after_a_kill() {
             format!("the store has {FORMAT}\nthe configuration is valid\n")
         );
         let json: Value = serde_json::from_str(&printed("--check --json")).unwrap();
-        assert_eq!(json["store_format"], 6);
+        assert_eq!(json["store_format"], 7);
         assert!(fs::read(folder.path("jobs.redb")).unwrap() == before);
     }
 }

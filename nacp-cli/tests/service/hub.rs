@@ -79,7 +79,7 @@ pub(crate) async fn result(caller: &NApp, key: &'static str) -> Option<String> {
     timeout(DEADLINE, job.response()).await.unwrap().ok()
 }
 
-async fn history(caller: &NApp) -> Vec<JobRecord> {
+pub(crate) async fn history(caller: &NApp) -> Vec<JobRecord> {
     caller
         .job_history("hub", &JobQuery::default())
         .await
@@ -300,7 +300,7 @@ async fn apps_without_a_credential_have_one_share_of_the_retained_outcomes() {
     folder.write("secret", "s");
     let hub = start(
         &folder,
-        "hub.max-results = 3\napps.known.secret-file = 'secret'",
+        "hub.max-results = 3\n[apps]\nknown = { secret-file = 'secret', watch = '*' }\n'*'.run = '*'\nworker.offer = '*'",
     );
     let _worker = hub.admit(worker("worker")).await.unwrap();
     let known = hub.admit(app("known").auth("s")).await.unwrap();
@@ -319,8 +319,10 @@ async fn apps_without_a_credential_have_one_share_of_the_retained_outcomes() {
 #[tokio::test]
 async fn run_watch_and_control_are_separate_and_reloadable() {
     let folder = Folder::new();
-    let hub = start(&folder, "[apps]\nowner.run = 'train'\nuser.watch = 'train'");
-    assert!(hub.log().contains("any admitted app can act as a worker"));
+    let hub = start(
+        &folder,
+        "[apps]\n'*'.run = []\nowner.run = 'train'\nuser.watch = 'train'",
+    );
     let (owner, user) = (
         hub.admit(app("owner")).await.unwrap(),
         hub.admit(app("user")).await.unwrap(),
@@ -341,20 +343,21 @@ async fn run_watch_and_control_are_separate_and_reloadable() {
         ("control = 'train'", [false, true, true]),
         ("run = 'train'", [true, false, false]),
     ] {
-        hub.reload(&config(&format!("apps.user.{setting}")));
+        hub.reload(&config(&format!("apps.'*'.run = []\napps.user.{setting}")));
         assert_eq!(permissions().await, expected, "{setting}");
     }
 }
 
 #[tokio::test]
-async fn private_keys_hide_a_job_from_an_app_that_guesses_its_key() {
+async fn a_credential_hides_a_job_from_an_app_that_guesses_its_key() {
     let folder = Folder::new();
+    folder.write("s", "sesame");
     let hub = start(
         &folder,
-        "[apps]\n'*' = { run = '*', private-keys = true }\nadmin.control = '*'",
+        "[apps]\n'*'.run = '*'\nalice.secret-file = 's'\nadmin.control = '*'",
     );
     let (alice, bob) = (
-        hub.admit(app("alice")).await.unwrap(),
+        hub.admit(app("alice").auth("sesame")).await.unwrap(),
         hub.admit(app("bob")).await.unwrap(),
     );
     let job = submit(&alice, "k", "private").await.unwrap();
@@ -365,24 +368,12 @@ async fn private_keys_hide_a_job_from_an_app_that_guesses_its_key() {
     let admin = hub.admit(app("admin")).await.unwrap();
     admin.steer("hub", &job.id, Signal::Abort).await.unwrap();
     assert!(bob.retry_job("hub", &job, true).await.is_err());
-
-    let alone = hub.reload(&config("apps.'*'.private-keys = true"));
-    assert!(
-        alone["failure"]
-            .to_string()
-            .contains("`private-keys` needs `run`")
-    );
-    hub.reload(&config(""));
-    assert_eq!(
-        submit(&alice, "shared", "").await.unwrap().id,
-        submit(&bob, "shared", "").await.unwrap().id
-    );
 }
 
 #[tokio::test]
 async fn only_an_app_with_offer_receives_jobs() {
     let folder = Folder::new();
-    let hub = start(&folder, "apps.b.offer = 'train'");
+    let hub = start(&folder, "apps.'*'.offer = []\napps.b.offer = 'train'");
     let _workers = [
         hub.admit(worker("a")).await.unwrap(),
         hub.admit(worker("b")).await.unwrap(),
@@ -397,33 +388,27 @@ async fn only_an_app_with_offer_receives_jobs() {
                 expected
             );
         }
-        hub.reload(&config("apps.a.offer = ['train', 'trian']"));
+        hub.reload(&config(
+            "apps.'*'.offer = []\napps.a.offer = ['train', 'trian']",
+        ));
     }
     assert!(hub.log().contains("`trian`, which is not a job"));
 }
 
-#[test]
-fn a_public_hub_must_name_its_workers_also_after_a_reload() {
+#[tokio::test]
+async fn a_reload_cannot_make_the_strangers_of_a_public_hub_its_workers() {
     let folder = Folder::new();
-    folder.assert_run(
-        "hub --store s --job j --listen 0.0.0.0:0 --check",
-        2,
-        "set `offer`",
-    );
     let proxied = "listen = 'ws://127.0.0.1:0'\ntrusted-proxies = '127.0.0.1'\neverybody = true\n";
-    folder.write("service.toml", format!("{proxied}apps.w.offer = 'j'"));
-    let hub = folder.spawn(&mut folder.command("hub service.toml --store s --job j"));
+    folder.write("service.toml", format!("{proxied}apps.w.offer = 'train'"));
+    let hub = folder.spawn(&mut folder.command("hub service.toml --store s --job train"));
     assert!(hub.log().contains("any client can claim the name `w`"));
-    assert!(
-        hub.reload(proxied)["failure"]
-            .to_string()
-            .contains("set `offer`")
+    assert_eq!(
+        hub.reload(&format!("{OPEN}apps.'*' = {{ run = '*', control = '*' }}"))["needs_restart"],
+        json!(["listen", "metrics", "trusted-proxies"])
     );
-    assert!(
-        hub.reload(OPEN)["failure"]
-            .to_string()
-            .contains("the changes depend on")
-    );
+    let stranger = hub.admit(worker("w")).await.unwrap();
+    hub.wait_for_log("ignoring a worker").await;
+    assert_eq!(stranger.queues("hub").await.unwrap()[0].workers.len(), 0);
 }
 
 #[test]
@@ -480,38 +465,6 @@ async fn the_apps_of_a_prefix_share_their_jobs_only_if_it_says_so() {
         .steer("hub", &job.id, Signal::Abort)
         .await
         .unwrap();
-}
-
-#[test]
-fn private_keys_of_a_prefix_cause_a_warning_at_a_start_a_check_and_a_reload() {
-    let folder = Folder::new();
-    let warning =
-        "give each caller a fixed id such as `team/ci`, or set `private-keys = false` for `team/*`";
-    let hub = start(
-        &folder,
-        "apps.'team/*' = { run = 'train', private-keys = true }",
-    );
-    assert_eq!(hub.log().matches(warning).count(), 1);
-    folder.assert_run("hub service.toml --check", 0, warning);
-    for (apps, warnings) in [
-        ("'team/ci' = { run = 'train', private-keys = true }", 1),
-        (
-            "'*' = { run = '*', private-keys = true }\n'team/*'.offer = 'train'",
-            1,
-        ),
-        (
-            "'*'.private-keys = true\n'team/*' = { run = 'train', private-keys = false }",
-            1,
-        ),
-        ("'*'.private-keys = true\n'team/*'.run = 'train'", 2),
-    ] {
-        hub.reload(&config(&format!("[apps]\n{apps}")));
-        assert_eq!(
-            hub.log().matches("with `private-keys`").count(),
-            warnings,
-            "{apps}"
-        );
-    }
 }
 
 const DEPLOYED: &str = include_str!("../../../deploy/hub.toml");

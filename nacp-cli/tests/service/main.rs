@@ -14,3 +14,4 @@ mod scheduling;
 mod settings;
 mod standby;
 mod support;
+mod users;
