@@ -31,8 +31,7 @@ function count(section, text) {
 
 // The link to the app.
 
-const random = Array.from(crypto.getRandomValues(new Uint8Array(4)), (byte) => byte.toString(16).padStart(2, "0"));
-const app = new NApp(about.own ?? `console-${random.join("")}`, { auth: about.auth, heartbeatInterval: 10 * LOOK, connectTimeout: 5000 });
+const app = new NApp(about.own ?? undefined, { auth: about.auth, heartbeatInterval: 10 * LOOK, connectTimeout: 5000 });
 const own = app.app;
 const address = new URL("nacp", location.href.replace(/^http/, "ws")).href;
 let lostSince;

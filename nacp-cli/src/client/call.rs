@@ -248,7 +248,8 @@ async fn carry_out(
     called.app = Some(peer.as_str().to_owned());
     if call.options() != JobOptions::default() {
         check_schedulable(call, session, &peer)?;
-        call.is_job = true;
+        // A join has no options, so such a call is a submission even without an argument.
+        (call.is_job, call.only_joins) = (true, false);
     }
     call.is_job |= is_declared_job(session, &peer, call.name);
     let link = session.node.link(&peer);

@@ -257,11 +257,12 @@ impl ServerHandler for Server {
             }
             let begun = self
                 .tasks
-                .begin(&self.node, id, argument, context.ct.cancelled());
-            return Ok(match begun.await {
-                Ok(task) => CallToolResponse::Task(CreateTaskResult::new(task)),
-                Err(error) => failed(error).into(),
-            });
+                .begin(&self.node, id, argument.clone(), context.ct.cancelled());
+            match begun.await {
+                Ok(Some(task)) => return Ok(CallToolResponse::Task(CreateTaskResult::new(task))),
+                Ok(None) => {}
+                Err(error) => return Ok(failed(error).into()),
+            }
         }
         if offered.is_job {
             return Ok(self.run(&offered, argument, &context).await.into());

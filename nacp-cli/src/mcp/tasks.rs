@@ -34,7 +34,8 @@ const MAX_WAITING: usize = 1024;
 const MAX_ENDED: usize = 1024;
 
 impl Tasks {
-    /// Starts a job and waits until its worker accepts it. Cancelling before that aborts the job.
+    /// Starts a job and waits until its worker accepts it. Cancelling before that aborts the job. Returns `None` if permissions
+    /// refuse it, since they may allow it without the key that a task needs.
     ///
     /// # Errors
     ///
@@ -45,7 +46,7 @@ impl Tasks {
         id: TaskId,
         argument: Payload,
         cancelled: impl Future<Output = ()>,
-    ) -> Result<Task, String> {
+    ) -> Result<Option<Task>, String> {
         let asking = node
             .run_raw(id.app.clone(), &id.job, argument)
             .headers(Form::Readable.to_headers());
@@ -60,14 +61,16 @@ impl Tasks {
             }
         };
         if !is_accepted && let Err(error) = job.response::<Value>().await {
-            return Err(if job_key::rules_out_job(&error, false) {
-                error.to_string()
+            return if job_key::is_forbidden(&error) {
+                Ok(None)
+            } else if job_key::rules_out_job(&error, false) {
+                Err(error.to_string())
             } else {
-                format!("{error}\n{}", job_key::reminder(&id.key))
-            });
+                Err(format!("{error}\n{}", job_key::reminder(&id.key)))
+            };
         }
         let followed = self.follow(id.to_string(), State::new(), async { job });
-        Ok(followed.state().task(&id))
+        Ok(Some(followed.state().task(&id)))
     }
 
     /// Returns a task's status.

@@ -4,9 +4,12 @@ use std::fs;
 use std::io::{PipeWriter, Write};
 use std::time::Duration;
 
+use nacp::auth::{Admission, Applicant};
+use nacp::{HandlerError, JobContext};
 use serde_json::{Value, json};
 
 use crate::support::farm::{Daemon, Farm, eventually};
+use crate::support::native::NativePeer;
 
 struct Assistant {
     server: Daemon,
@@ -86,16 +89,29 @@ fn an_unconfirmed_cancellation_is_an_error_and_takes_effect_when_the_app_returns
 }
 
 #[test]
+fn a_job_that_may_not_have_a_key_runs_without_a_task() {
+    let peer = NativePeer::start("studio", |app| {
+        let train = async |_: JobContext, _: Value| Ok::<_, HandlerError>(7);
+        app.policy(|_: &Applicant| Admission::admit())
+            .job("train", train)
+    });
+    let mut assistant = Assistant::start(&Farm::new(), &peer.target());
+    let response = assistant.request("tools/call", &json!({"name": "train", "arguments": {}}));
+    assert_eq!(response["result"]["content"][0]["text"], "7");
+}
+
+#[test]
 fn a_forbidden_cancellation_is_an_error_and_the_task_continues() {
     let farm = Farm::new();
     let config = "listen = ['127.0.0.1:0']
+        everybody = true
         hub = { store = 'second.redb', jobs.train = {} }
-        apps.owner = { secret-file = 'secret', run = ['train'] }
-        apps.viewer = { secret-file = 'secret', watch = ['train'] }";
-    fs::write(farm.path("secret"), "sesame").unwrap();
+        apps.'*'.run = []
+        apps.owner = { run = ['train'] }
+        apps.viewer = { watch = ['train'] }";
     fs::write(farm.path("hub.toml"), config).unwrap();
     let hub = farm.spawn("hub hub.toml");
-    let options = format!("{} --auth-file secret --as", hub.line());
+    let options = format!("{} --as", hub.line());
     let task = Assistant::start(&farm, &format!("{options} owner")).begin();
     let mut assistant = Assistant::start(&farm, &format!("{options} viewer"));
     assert_eq!(

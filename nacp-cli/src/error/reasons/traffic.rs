@@ -157,6 +157,13 @@ pub(super) const TRAFFIC: &[Known] = &[
         advice: "log in as the previous user to find its keyed jobs",
     },
     Known {
+        word: "unverified-id",
+        met: Met::Send,
+        meaning: "The receiver has a principal, and another user could have taken its app id, so nothing was sent.",
+        heals: "No.",
+        advice: "give the receiver an id that ends in 12 random hex digits or begins with its principal and a slash, or verify the id in the policy",
+    },
+    Known {
         word: "abort-pending",
         met: Met::Send,
         meaning: "A dispatcher's abort has not reached a worker that may still run the job.",
