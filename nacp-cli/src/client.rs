@@ -1,5 +1,6 @@
 //! What commands share to reach an app: targets, contexts, dialling, probes, calls and jobs.
 
+pub(crate) mod audience;
 pub(crate) mod call;
 pub(crate) mod config;
 #[cfg(unix)]

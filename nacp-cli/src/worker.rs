@@ -28,18 +28,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use nacp::auth::Wish;
 use nacp::monitor::LinkState;
 use nacp::{AppId, Builder, NApp};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use uuid::Uuid;
 
-use crate::client::dial::{Plan, Session, part, wait_until};
+use crate::client::dial::{DefaultId, Plan, Session, part, wait_until};
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Notes, Output};
-use crate::ui::typed_options::TypedOptions;
 use event::{Event, Events};
 use handler::{Handler, Load};
 pub(crate) use options::{Options, StdoutMode};
@@ -67,7 +66,7 @@ async fn work(
 ) -> Result<(), Failure> {
     let plan = Plan::with_default_id(&options.dial, None, default_id(options))?;
     if options.listen.is_none() {
-        TypedOptions::check(|typed| plan.find_unused(&options.dial, &[], typed));
+        plan.check_options(&options.dial, &[])?;
     }
     let program = Program::new(options, plan.auth.as_ref())?;
     Scratch::create().map_err(|error| {
@@ -88,7 +87,7 @@ async fn work(
         events: events.clone(),
     });
     let configure = |builder: Builder| {
-        builder
+        trust_hubs(builder, options.hubs.clone())
             .job_raw(&options.name, move |ctx, argument| {
                 Arc::clone(&handler).run(ctx, argument)
             })
@@ -130,12 +129,24 @@ async fn work(
 }
 
 /// Callers must find a restarted listener under the same id. A hub's workers must differ, even if they share a machine image.
-fn default_id(options: &Options) -> AppId {
-    let id = match options.listen {
-        Some(_) => "worker".to_owned(),
-        None => format!("worker/{:08x}", Uuid::new_v4().as_fields().0),
-    };
-    AppId::new(id).expect("the id is short and not empty")
+const fn default_id(options: &Options) -> DefaultId {
+    match options.listen {
+        Some(_) => DefaultId::Fixed("worker"),
+        None => DefaultId::Random("worker/"),
+    }
+}
+
+/// Lets these hubs start attempts. Every user keeps its own jobs, and nobody may control another's.
+fn trust_hubs(builder: Builder, hubs: Vec<AppId>) -> Builder {
+    if hubs.is_empty() {
+        return builder;
+    }
+    builder.rights(move |app: &AppId, wish: Wish<'_>| match wish {
+        Wish::BuiltIn("NApp.attempt") => app
+            .lookup(|name| hubs.contains(name).then_some(()))
+            .is_some(),
+        _ => matches!(wish, Wish::Call(_) | Wish::Run(_) | Wish::Hear(_)),
+    })
 }
 
 /// Completes when no job has run for `--idle-exit`. A disconnected worker is not idle: it may hold an undelivered result.

@@ -61,15 +61,24 @@ fn is_inherited(arg: &Arg) -> bool {
 }
 
 fn of_listener(command: &Command, typed: &mut TypedOptions) {
-    let tcp_only = [DIALLING, TlsArgs::NAMES].concat();
+    if matches!(command, Command::Emit(args) if args.listen.is_none())
+        || matches!(command, Command::Top(args) if args.listen.is_none())
+    {
+        typed.unused(&["everybody"], "without --listen");
+    }
     match command {
         Command::Serve(args) => of_listen_address(&args.listen, typed),
-        Command::Emit(args) if args.listen.is_some() => typed.unused(&tcp_only, "with --listen"),
-        Command::Top(args) if args.listen.is_some() && args.targets.is_empty() => {
-            typed.unused(
-                &tcp_only,
-                "with --listen, unless an argument names a target",
-            );
+        Command::Emit(args) => {
+            if let Some(place) = &args.listen {
+                typed.unused(DIALLING, "with --listen");
+                of_listen_address(place, typed);
+            }
+        }
+        Command::Top(args) => {
+            if let Some(place) = args.listen.as_ref().filter(|_| args.targets.is_empty()) {
+                typed.unused(DIALLING, "with --listen, unless an argument names a target");
+                of_listen_address(place, typed);
+            }
         }
         #[cfg(feature = "server")]
         Command::Work(args) => {

@@ -101,7 +101,7 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) chunk_size: Option<ChunkSize>,
 
-    /// Allow sending the credential or HTTP headers unencrypted to another machine
+    /// Allow sending the credential, HTTP headers, a URL's query or a proxy's password unencrypted to another machine
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) expose_auth: bool,
 

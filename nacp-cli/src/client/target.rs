@@ -119,6 +119,8 @@ pub(crate) struct Target {
     pub(crate) address: Place,
     /// Further addresses of the same app, written after commas.
     pub(crate) fallbacks: Vec<Place>,
+    /// Whether an address was written with `tcp://`, which allows plain text where TLS might be expected.
+    pub(crate) allows_plain: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -154,6 +156,7 @@ impl FromStr for Target {
             Err(nacp::connection::TargetError::NoAddress) => return Err(AddressError::Empty.into()),
             Err(error) => return Err(TargetError::Other(error.to_string())),
         };
+        let is_tcp = |text: &String| text.trim_start().to_ascii_lowercase().starts_with("tcp://");
         let read = |text: &str| Place::read(text, str::parse);
         let others = target.addresses().iter().skip(1).map(|text| read(text));
         let (address, fallbacks) = match (read(target.address())?, others.collect()) {
@@ -167,6 +170,7 @@ impl FromStr for Target {
             app: target.app().cloned(),
             address,
             fallbacks,
+            allows_plain: target.addresses().iter().any(is_tcp),
         })
     }
 }
@@ -179,9 +183,13 @@ impl Target {
 
     /// Returns the library's target for `app` at these addresses.
     pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::connection::Target {
-        let mut target = nacp::connection::Target::from(&self.address);
+        let address = |place: &Place| match place {
+            Place::Tcp(address) if self.allows_plain => format!("tcp://{address}"),
+            _ => nacp::connection::Target::from(place).address().to_owned(),
+        };
+        let mut target = nacp::connection::Target::at(address(&self.address));
         for place in &self.fallbacks {
-            target = target.or(nacp::connection::Target::from(place).address());
+            target = target.or(address(place));
         }
         match app {
             Some(app) => target.expect(app.clone()),
@@ -274,6 +282,13 @@ mod tests {
             assert_eq!(parse(text).unwrap().to_string(), text);
         }
         assert_eq!(parse("tls://a@h:1,g:2"), parse("a@tls://h:1,tls://g:2"));
+    }
+
+    #[test]
+    fn the_library_learns_that_plain_text_is_meant() {
+        for text in ["tls://h:1,tcp://g:2", "tcp://h:1", "h:1,g:2"] {
+            assert_eq!(parse(text).unwrap().expecting(None).to_string(), text);
+        }
     }
 
     #[test]

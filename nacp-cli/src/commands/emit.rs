@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use clap::Args;
 use nacp::proto::AppId;
-use nacp::transport::Address;
 use nacp::transport::deadline::{sleep_until, timeout_at};
 use nacp::{Builder, NApp, Payload};
 use serde::de::IgnoredAny;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
+use crate::client::audience::AudienceArgs;
 use crate::client::dial::{Plan, Session};
 use crate::client::options::DialArgs;
-use crate::client::target::{address_to_listen_on, event_name};
+use crate::client::target::{Place, event_name};
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::escape::escaped;
@@ -55,9 +55,14 @@ pub(crate) struct EmitArgs {
     pub(crate) data: Option<String>,
 
     /// Listen for subscribers instead of connecting
+    ///
+    /// Beyond loopback, this requires tls:// and client certificates (--keys), or --everybody.
     // A target of the environment is no contradiction to it.
-    #[arg(long, value_name = "HOST:PORT", value_parser = address_to_listen_on)]
-    pub(crate) listen: Option<Address>,
+    #[arg(long, value_name = "HOST:PORT", value_parser = Place::to_listen_on)]
+    pub(crate) listen: Option<Place>,
+
+    #[command(flatten)]
+    pub(crate) audience: AudienceArgs,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,
@@ -83,7 +88,7 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let plan = Plan::new(&args.dial, None)?;
+    let plan = Plan::listening(&args.dial, &[], args.listen.as_ref())?;
     let source = match &args.name {
         Some(name) => {
             let payload = argument(
@@ -98,7 +103,9 @@ pub(crate) async fn run(
     };
     let listen = args.listen.clone();
     let configure = |builder: Builder| match &listen {
-        Some(address) => builder.listen(address).admit_everybody(),
+        Some(place) => {
+            (args.audience).apply_to(builder.listen(place), plan.knows_clients_at(place))
+        }
         None => builder,
     };
     let session = Session::start(&plan, configure).await?;

@@ -18,11 +18,11 @@ use std::time::Duration;
 
 use clap::Args;
 use nacp::NApp;
-use nacp::auth::{Allowed, Certificates, Grants};
 use nacp::monitor::{Cause, LinkChange, LinkWatch};
 use nacp::proto::AppId;
 use tokio::time::{MissedTickBehavior, interval};
 
+use crate::client::audience::AudienceArgs;
 use crate::client::target::Place;
 use crate::client::tls::TlsArgs;
 use crate::error::failure::{Failure, Stop};
@@ -40,14 +40,15 @@ use watcher::Watcher;
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli serve                 on 127.0.0.1:7420, loopback only
-  nacp-cli serve '[::]:7420'     for the network, IPv6 and IPv4
+  nacp-cli serve '[::]:7420' --everybody    for any client, IPv6 and IPv4
   nacp-cli serve 127.0.0.1:0     on a free port, printed on the first line
   nacp-cli serve --store jobs    keyed jobs resume after a restart
   nacp-cli serve --watch --heartbeat 2s --grace 5s    see links time out
 
 On tls:// with --keys or --ca, clients must present a certificate for their app
-id: see `nacp-cli keys --help`. unix:PATH and, for browsers, ws://HOST:PORT are
-also supported.
+id, and each has its own jobs: see `nacp-cli keys --help`. Otherwise only this
+machine is served, also behind a proxy, unless --everybody is given. unix:PATH
+and, for browsers, ws://HOST:PORT are also supported.
 
 Abilities: echo returns its argument; add takes {"a":1,"b":2}; sleep takes
 {"ms":500}; fail takes {"error":".."} and always fails; sink returns the size of
@@ -89,6 +90,9 @@ pub(crate) struct ServeArgs {
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
 
+    #[command(flatten)]
+    pub(crate) audience: AudienceArgs,
+
     /// Allow WebSocket pages from this origin as well as loopback; `*` allows any
     #[arg(long = "origin", value_name = "ORIGIN")]
     pub(crate) origins: Vec<String>,
@@ -101,10 +105,6 @@ pub(crate) struct ServeArgs {
     /// Also relay messages between connected apps, as `nacp-cli gateway` does
     #[arg(long, hide_short_help = true)]
     pub(crate) gateway: bool,
-
-    /// Show each client only its own jobs and keys; needs client certificates
-    #[arg(long, hide_short_help = true, conflicts_with = "gateway")]
-    pub(crate) isolate_users: bool,
 
     /// Delay every response
     #[arg(long, value_name = "TIME", value_parser = duration)]
@@ -128,18 +128,11 @@ pub(crate) async fn run(
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
     (args.tls).check_to_listen(&args.own, std::slice::from_ref(&args.listen))?;
-    let (tls, is_closed) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
-    if args.isolate_users && !(is_closed && args.listen.is_encrypted()) {
-        return Err(Failure::usage("--isolate-users needs tls:// with --keys or --ca").into());
-    }
+    let (tls, has_ca) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
     let builder = NApp::builder(args.own).listen(args.listen).tls(tls);
     let mut builder = args.lifecycle.apply_to(builder.origins(args.origins));
     if args.gateway {
         builder = builder.gateway();
-    }
-    if args.isolate_users {
-        let users = Allowed::default().call("*").run("*").hear("clock:tick");
-        builder = builder.rights(Grants::new(users));
     }
     #[cfg(not(feature = "server"))]
     if args.store.is_some() {
@@ -149,11 +142,7 @@ pub(crate) async fn run(
     if let Some(file) = &args.store {
         builder = builder.jobs(open_store_file(file)?);
     }
-    let builder = if is_closed {
-        builder.policy(Certificates)
-    } else {
-        builder.admit_everybody()
-    };
+    let builder = args.audience.apply_to(builder, has_ca);
     let trouble = Trouble {
         latency: args.latency,
         error_rate: args.error_rate,
@@ -171,11 +160,6 @@ pub(crate) async fn run(
         target: target.to_string(),
     };
     listening.print(output)?;
-    if !is_closed && !friend.is_private() {
-        output
-            .notes()
-            .note("every app that reaches this address may register");
-    }
     output.notes().note(
         "abilities echo, add, sleep, fail, sink; jobs countdown, flood, cat; emits clock:tick \
          every second; Ctrl-C to stop",

@@ -8,13 +8,13 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use clap::Args;
-use nacp::transport::Address;
 use nacp::{Builder, NApp};
 use tokio::time::interval;
 
+use crate::client::audience::AudienceArgs;
 use crate::client::dial::{Plan, Session};
 use crate::client::options::DialArgs;
-use crate::client::target::{Target, address_to_listen_on};
+use crate::client::target::{Place, Target};
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::latency::millis;
@@ -28,7 +28,7 @@ const EXAMPLES: &str = "\
 Examples:
   nacp-cli top                           the app that `nacp-cli serve` runs
   nacp-cli top weather@host:7420 store@host:7421
-  nacp-cli top --listen 0.0.0.0:7430     inbound connections
+  nacp-cli top --listen 127.0.0.1:7430   inbound connections
   nacp-cli top --once --json host:7420   one snapshot, for a script
 
 Shows this command's own links to the targets: state, round-trip time, queued
@@ -44,8 +44,13 @@ pub(crate) struct TopArgs {
     pub(crate) targets: Vec<Target>,
 
     /// Also accept inbound connections
-    #[arg(long, value_name = "HOST:PORT", value_parser = address_to_listen_on)]
-    pub(crate) listen: Option<Address>,
+    ///
+    /// Beyond loopback, this requires tls:// and client certificates (--keys), or --everybody.
+    #[arg(long, value_name = "HOST:PORT", value_parser = Place::to_listen_on)]
+    pub(crate) listen: Option<Place>,
+
+    #[command(flatten)]
+    pub(crate) audience: AudienceArgs,
 
     /// Refresh and heartbeat interval
     #[arg(short, long, default_value = "1s", value_name = "TIME", value_parser = duration)]
@@ -64,7 +69,7 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let plan = Plan::with_targets(&args.dial, &args.targets)?;
+    let plan = Plan::listening(&args.dial, &args.targets, args.listen.as_ref())?;
     if !args.once && !std::io::stdout().is_terminal() && output.is_human() {
         return Err(Failure::usage("standard output is not a terminal")
             .hint("use --once for one snapshot, or --json for one per line")
@@ -83,7 +88,9 @@ async fn start(args: &TopArgs, plan: &Plan) -> Result<Session, Failure> {
         let beats = args.interval.max(Duration::from_millis(100));
         let builder = builder.heartbeat_interval(Some(beats));
         match &args.listen {
-            Some(address) => builder.listen(address).admit_everybody(),
+            Some(place) => {
+                (args.audience).apply_to(builder.listen(place), plan.knows_clients_at(place))
+            }
             None => builder,
         }
     };

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use nacp::AppId;
 
 use crate::client::options::DialArgs;
 use crate::client::target::Place;
@@ -62,6 +63,17 @@ pub(crate) struct WorkArgs {
     #[arg(long, conflicts_with = "listen", hide_short_help = true)]
     pub(crate) forever: bool,
 
+    /// Take jobs from this hub behind the gateway; repeatable
+    ///
+    /// A hub supplies checkpoints, so by default a worker trusts only one that it has dialled, and local ones.
+    #[arg(
+        long = "hub",
+        value_name = "NAME",
+        conflicts_with = "listen",
+        hide_short_help = true
+    )]
+    pub(crate) hubs: Vec<AppId>,
+
     /// On a drain, let running programs finish for this long before stopping them
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
     pub(crate) finish_within: Option<Duration>,
@@ -105,6 +117,7 @@ pub(crate) async fn run(
         at_most: args.at_most,
         idle_exit: args.idle_exit,
         forever: args.forever,
+        hubs: args.hubs,
         finish_within: args.finish_within,
         kill_after: args.kill_after,
         stdout: args.stdout,

@@ -47,6 +47,11 @@ impl TypedOptions {
         self.names.contains(name)
     }
 
+    /// Exempts these options from later rules.
+    pub(crate) fn used(&mut self, names: &[&str]) {
+        self.names.retain(|name| !names.contains(&name.as_str()));
+    }
+
     /// Warns that these options have no effect `when`, which is a phrase such as "with --listen".
     pub(crate) fn unused(&mut self, names: &[&str], when: impl Display) {
         self.warn(names, &format!("has no effect {when}"));

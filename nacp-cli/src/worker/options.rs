@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use nacp::AppId;
 
 use crate::client::options::DialArgs;
 use crate::client::target::Place;
@@ -18,6 +19,7 @@ pub(crate) struct Options {
     pub(crate) at_most: NonZeroUsize,
     pub(crate) idle_exit: Option<Duration>,
     pub(crate) forever: bool,
+    pub(crate) hubs: Vec<AppId>,
     pub(crate) finish_within: Option<Duration>,
     pub(crate) kill_after: Duration,
     pub(crate) stdout: StdoutMode,

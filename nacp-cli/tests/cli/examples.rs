@@ -93,7 +93,7 @@ impl World {
             // What listens does so on a free port.
             ("serve '[::]:7420'", "serve '[::]:0'".to_owned()),
             ("127.0.0.1:7421 ", "127.0.0.1:0 ".to_owned()),
-            ("0.0.0.0:7430", "127.0.0.1:0".to_owned()),
+            ("127.0.0.1:7430", "127.0.0.1:0".to_owned()),
             ("/usr/share/man/man1", "man".to_owned()),
             ("log@host:7420", self.weather.target()),
             ("host:7421", store),

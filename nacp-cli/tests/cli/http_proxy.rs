@@ -9,7 +9,9 @@ use crate::support::{NEVER_SLOW, Run, UNRESOLVABLE, command, finish, run, server
 
 /// Starts an app, and a proxy that leads the user `user:sesame` to it under any name.
 fn behind_proxy() -> (NativePeer, SocketAddr) {
-    let peer = NativePeer::start("host", |builder| builder.listen("ws://127.0.0.1:0"));
+    let peer = NativePeer::start("host", |builder| {
+        builder.listen("ws://127.0.0.1:0").admit_everybody()
+    });
     let address = peer.node.listen_addrs()[1];
     let proxy = server(move |near| {
         let lines = BufReader::new(&near).lines().map(Result::unwrap);

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::every::check_fields;
 use crate::support::farm::Daemon;
 use crate::support::native::NativePeer;
-use crate::support::{Served, closed_port, command, finish, run, signal};
+use crate::support::{Served, closed_port, command, counting, finish, run, signal};
 
 #[test]
 fn serve_tells_where_it_listens_in_a_form_that_can_be_dialled() {
@@ -19,7 +19,7 @@ fn serve_tells_where_it_listens_in_a_form_that_can_be_dialled() {
         "[::]:0",
         "localhost:0",
     ] {
-        let served = Served::start_with(&[listen, "--as", "a@b"]);
+        let served = Served::start_with(&[listen, "--as", "a@b", "--everybody"]);
         assert!(served.target.starts_with("a@b@"), "{}", served.target);
         let run = run(&["probe", &served.target]);
         assert_eq!(run.code, 0, "{listen} {run:?}");
@@ -190,4 +190,40 @@ fn serve_forwards_between_its_apps_as_a_gateway() {
     let request = near.node.request_raw("far", "mirror", sent.clone());
     let answer = near.runtime.block_on(async { request.await.unwrap() });
     assert_eq!(answer, sent);
+}
+
+#[test]
+fn no_tool_listens_beyond_loopback_without_certificates_or_everybody() {
+    let hint = "without authentication\n\
+        hint: require certificates with tls:// and --keys, or admit any client with --everybody\n";
+    for args in [
+        &["serve", "0.0.0.0:0"][..],
+        &["serve", "ws://[::]:0"],
+        &["emit", "--listen", "0.0.0.0:0", "a:b"],
+        &["top", "--once", "--listen", "0.0.0.0:0"],
+    ] {
+        let run = run(args);
+        assert!(run.code == 2 && run.stderr.ends_with(hint), "{run:?}");
+    }
+    let top = run(&["top", "--once", "--listen", "0.0.0.0:0", "--everybody"]);
+    assert_eq!(top.code, 0, "{top:?}");
+    let emit = ["emit", "--listen", "0.0.0.0:0", "a:b", "--timeout", "1ms"];
+    let emit = run(&[&emit[..], &["--everybody"]].concat());
+    assert!(emit.stderr.contains("no app subscribed"), "{emit:?}");
+}
+
+#[test]
+fn clients_are_one_local_user_unless_serve_admits_everybody() {
+    for (flags, listed) in [(&[][..], true), (&["--everybody"], false)] {
+        let served = Served::start_with(&[&["127.0.0.1:0"], flags].concat());
+        let mut caller = counting(&served.target, "ann", 60_000);
+        let jobs = run(&["jobs", "-t", &served.target]);
+        caller.kill().unwrap();
+        caller.wait().unwrap();
+        assert_eq!(
+            (jobs.code, jobs.stdout.contains("countdown")),
+            (0, listed),
+            "{jobs:?}"
+        );
+    }
 }

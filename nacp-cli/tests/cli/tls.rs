@@ -1,11 +1,12 @@
 //! Creating certificates with `keys`, using them with `--keys`, and certificate errors.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 #[cfg(unix)]
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use crate::support::{Run, Served, run};
+use crate::support::{Run, Served, closed_port, command, finish, run};
 
 /// A folder with an authority, and certificates for some apps.
 struct Keys(PathBuf);
@@ -131,12 +132,37 @@ fn who_has_no_certificate_is_told_who_has_one() {
     }
     let nobody = told(&["serve", "tls://127.0.0.1:0", "--keys", keys.dir()], 2);
     assert!(nobody.ends_with(hint), "{nobody}");
-    // Where no certificate is shown, none is needed.
-    let plain = Served::start();
-    let listed = run(&["ls", "-q", &plain.target, "--keys", keys.dir()]);
-    let warning =
-        "warning: --keys has no effect without tls:// or wss://: the connection is not encrypted\n";
-    assert_eq!((listed.code, &*listed.stderr), (0, warning));
+}
+
+#[test]
+fn a_typed_option_for_tls_refuses_a_target_without_it() {
+    let keys = Keys::new("unused", &["client"]);
+    let (plain, web) = (Served::start(), Served::start_with(&["ws://127.0.0.1:0"]));
+    for (served, option, value) in [
+        (&plain, "--keys", keys.dir()),
+        (&plain, "--ca", &keys.file("ca.pem")),
+        (&web, "--keys", keys.dir()),
+    ] {
+        let expected = format!(
+            "error: `{}` would not be encrypted, although {option} is given\n\
+             hint: use tls:// or wss://, or omit {option} for plain text\n",
+            served.address()
+        );
+        let call = ["call", &served.target, "echo", option, value];
+        assert_eq!(told(&call, 2), expected);
+    }
+    // The variable serves many commands, and loopback needs neither encryption nor a certificate.
+    let mut ls = command();
+    ls.args(["ls", "-q", &plain.target])
+        .env("NACP_KEYS", keys.dir());
+    let listed = finish(ls.spawn().unwrap());
+    assert_eq!((listed.code, &*listed.stderr), (0, ""));
+    let mixed = format!(
+        "nacp-cli-serve@tls://{},tcp://{}",
+        closed_port(),
+        plain.address()
+    );
+    told(&["ls", &mixed, "--keys", keys.dir(), "--as", "client"], 0);
 }
 
 #[test]
@@ -165,16 +191,9 @@ fn a_target_that_is_dialled_without_its_tls_is_told_with_it() {
 }
 
 #[test]
-fn a_server_that_isolates_its_users_gives_each_its_own_keys() {
+fn with_certificates_serve_gives_each_client_its_own_keys_and_its_clock() {
     let keys = Keys::new("isolated", &["worker", "ann", "bob"]);
-    let served = Served::start_with(&[
-        "tls://127.0.0.1:0",
-        "--as",
-        "worker",
-        "--keys",
-        keys.dir(),
-        "--isolate-users",
-    ]);
+    let served = keys.worker();
     // A shared key with another argument would be refused.
     for (name, argument) in [
         ("ann", r#"{"from":1,"ms":0}"#),
@@ -185,8 +204,57 @@ fn a_server_that_isolates_its_users_gives_each_its_own_keys() {
             &[&["call", "countdown", argument, "--job-key", "k"], &own[..]].concat(),
             0,
         );
+        let heard = run(&[&["sub", "-n", "1"], &own[..]].concat());
+        assert!(heard.stdout.starts_with("clock:tick "), "{heard:?}");
     }
-    assert!(told(&["serve", "127.0.0.1:0", "--isolate-users"], 2).contains("needs tls://"));
+}
+
+#[test]
+fn with_certificates_emit_serves_only_the_subscribers_that_have_one() {
+    let keys = Keys::new("emit", &["source", "ann"]);
+    let mut emit = command();
+    emit.args([
+        "emit",
+        "--listen",
+        "tls://127.0.0.1:0",
+        "order:7:paid",
+        "9",
+        "--timeout",
+        "1m",
+    ]);
+    let mut emit = emit
+        .args(["--as", "source", "--keys", keys.dir()])
+        .spawn()
+        .unwrap();
+    let note = BufReader::new(emit.stderr.as_mut().unwrap()).lines().next();
+    let target = note.unwrap().unwrap().replace("listening on ", "");
+    let sub = ["sub", "-n", "1", "order:*:*", "-t", &target, "--as", "ann"];
+    told(&[&sub[..], &["--ca", &keys.file("ca.pem")]].concat(), 4);
+    let heard = run(&[&sub[..], &["--keys", keys.dir()]].concat());
+    assert_eq!(heard.stdout, "order:7:paid 9\n", "{heard:?}");
+    assert_eq!(finish(emit).code, 0);
+}
+
+#[test]
+fn top_listens_beyond_loopback_with_certificates() {
+    let keys = Keys::new("top", &["top"]);
+    let top = [
+        "top",
+        "--once",
+        "--listen",
+        "tls://0.0.0.0:0",
+        "--as",
+        "top",
+    ];
+    assert_eq!(told(&[&top[..], &["--keys", keys.dir()]].concat(), 0), "");
+    // A certificate of its own authenticates no client.
+    let own = [
+        "--cert",
+        &keys.file("top.pem"),
+        "--key",
+        &keys.file("top.key"),
+    ];
+    assert!(told(&[&top[..], &own].concat(), 2).contains("without authentication"));
 }
 
 #[test]

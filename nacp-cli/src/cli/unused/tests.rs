@@ -52,6 +52,9 @@ fn an_option_that_the_command_ignores_is_named_once() {
         ("proxy h:1 h:2 --connect-timeout 1 --ca c", "--ca"),
         ("explain -vq --no-progress --color never", "--verbose"),
         ("emit --listen h:1 -t h:2 --timeout 1", "--target"),
+        ("emit --everybody", "--everybody"),
+        ("serve --everybody", ""),
+        ("top --listen tls://h:1 --keys k --everybody", ""),
         ("top --listen h:1 --keys k", "--keys"),
         ("top --listen h:1 --keys k tls://h:2", ""),
         (

@@ -137,6 +137,10 @@ fn try_without(protocol: &str, address: &Address) -> String {
 fn not_tunnelled(error: &ProxyError, is_permanent: bool) -> Failure {
     let hint = match error {
         ProxyError::Invalid { .. } => return Failure::usage(error.to_string()),
+        ProxyError::Exposed { proxy, .. } => {
+            let message = format!("refusing to send the password of the proxy {proxy} unencrypted");
+            return Failure::usage(message).hint("allow that with --expose-auth");
+        }
         ProxyError::Refused { .. } if is_permanent => {
             "check the credentials in http://USER:PASSWORD@HOST:PORT; only Basic authentication is supported"
         }

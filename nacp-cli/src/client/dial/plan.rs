@@ -20,6 +20,9 @@ use crate::ui::typed_options::TypedOptions;
 /// Where `serve` listens and everything else looks, if nothing else is said.
 const DEFAULT_TARGET: &str = "127.0.0.1:7420";
 
+/// Begins the id of a client that was given none.
+const PREFIX: &str = "nacp-cli-";
+
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Of resolving and connecting, if nothing else is said.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,6 +38,8 @@ pub(crate) struct Plan {
     pub(crate) own: AppId,
     /// Whether the user chose the app id.
     pub(crate) is_named: bool,
+    /// Whether the app id was made up for this process.
+    pub(crate) is_generated: bool,
     /// The timeout of the command, or of each wait in a long-running one.
     pub(crate) timeout: Duration,
     /// Whether the user set the timeout. Otherwise jobs have none.
@@ -50,6 +55,8 @@ pub(crate) struct Plan {
     pub(crate) exposes_auth: bool,
     pub(crate) chunk_size: Option<ChunkSize>,
     pub(crate) tls: Tls,
+    /// The options from which `tls` was made.
+    pub(crate) tls_args: TlsArgs,
 }
 
 impl Plan {
@@ -64,16 +71,76 @@ impl Plan {
 
     /// Like [`new`](Self::new), for a command that takes several targets. The plan has the first.
     pub(crate) fn with_targets(args: &DialArgs, targets: &[Target]) -> Result<Self, Failure> {
-        let plan = Self::with_default_id(args, targets.first(), random_app_id())?;
-        TypedOptions::check(|typed| plan.find_unused(args, targets, typed));
+        let plan = Self::with_default_id(args, targets.first(), DefaultId::Random(PREFIX))?;
+        plan.check_options(args, targets)?;
         Ok(plan)
+    }
+
+    /// Like [`with_targets`](Self::with_targets), for a command that may listen as well.
+    pub(crate) fn listening(
+        args: &DialArgs,
+        targets: &[Target],
+        listen: Option<&Place>,
+    ) -> Result<Self, Failure> {
+        let Some(place) = listen.filter(|place| place.is_encrypted()) else {
+            return Self::with_targets(args, targets);
+        };
+        TypedOptions::check(|typed| typed.used(TlsArgs::NAMES));
+        let plan = Self::with_targets(args, targets)?;
+        (plan.tls_args).check_to_listen(&plan.own, slice::from_ref(place))?;
+        Ok(plan)
+    }
+
+    /// Returns whether the clients at this address can be known by their certificates.
+    pub(crate) fn knows_clients_at(&self, place: &Place) -> bool {
+        place.is_encrypted() && self.tls_args.knows_apps()
+    }
+
+    /// Warns of the typed options that apply to none of the targets. `arguments` are the targets that were given by position.
+    ///
+    /// # Errors
+    ///
+    /// If an option for TLS is among them, since its user expects encryption.
+    pub(crate) fn check_options(
+        &self,
+        args: &DialArgs,
+        arguments: &[Target],
+    ) -> Result<(), Failure> {
+        let mut checked = Ok(());
+        TypedOptions::check(|typed| {
+            checked = self.check_encryption(arguments, typed);
+            if checked.is_ok() {
+                self.find_unused(args, arguments, typed);
+            }
+        });
+        checked
+    }
+
+    fn check_encryption(&self, arguments: &[Target], typed: &TypedOptions) -> Result<(), Failure> {
+        let places = || {
+            arguments
+                .iter()
+                .chain([&self.target])
+                .flat_map(Target::places)
+        };
+        let option = TlsArgs::NAMES.iter().find(|name| typed.has(name));
+        let plain = places().find(|place| !matches!(place, Place::Unix(_)));
+        match option.zip(plain) {
+            Some((option, place)) if !places().any(Place::is_encrypted) => {
+                let message =
+                    format!("`{place}` would not be encrypted, although --{option} is given");
+                let hint = format!("use tls:// or wss://, or omit --{option} for plain text");
+                Err(Failure::usage(message).hint(hint))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Like [`new`](Self::new), with the id to use if the user has not chosen one, and without warnings.
     pub(crate) fn with_default_id(
         args: &DialArgs,
         target: Option<&Target>,
-        id: AppId,
+        id: DefaultId,
     ) -> Result<Self, Failure> {
         let context = Context::load(args.context.as_deref())?;
         if context.compress && !cfg!(feature = "deflate") {
@@ -93,7 +160,8 @@ impl Plan {
         };
         let own = args.own.clone().or(context.own);
         let is_named = own.is_some();
-        let own = own.unwrap_or(id);
+        let is_generated = !is_named && matches!(id, DefaultId::Random(_));
+        let own = own.unwrap_or_else(|| id.to_app_id());
         let tls = args.tls.clone().or(context.tls, &context.directory);
         let target = target.or(args.target.as_ref()).cloned();
         let target = match target.or(context.target) {
@@ -110,9 +178,11 @@ impl Plan {
             exposes_auth: args.expose_auth,
             chunk_size: args.chunk_size,
             tls: tls.to_tls(&own),
+            tls_args: tls,
             target,
             own,
             is_named,
+            is_generated,
             timeout,
             is_limited: limit.is_some(),
             is_metered: context.metered,
@@ -125,6 +195,9 @@ impl Plan {
     /// Returns the builder of the own app, with the context's options for its links.
     pub(crate) fn builder(&self) -> Builder {
         let mut builder = NApp::builder(self.own.clone());
+        if self.is_generated {
+            builder = builder.config(|config| config.generated(self.own.clone()));
+        }
         if self.is_metered {
             builder = builder.metered();
         }
@@ -162,7 +235,10 @@ impl Plan {
                 "unless the target names its app: use APP@ADDRESS",
             );
         }
-        if self.auth.is_none() && self.http_headers.is_empty() {
+        let has_query = places().any(|it| matches!(it, Place::Web(url) if url.contains('?')));
+        if self.proxy.is_some() && places().any(Place::is_web) {
+            // A proxy's password is never encrypted, and may come from the environment at each dial.
+        } else if self.auth.is_none() && self.http_headers.is_empty() && !has_query {
             typed.unused(&["expose-auth"], "without a credential or HTTP headers");
         } else if places().all(Place::is_encrypted) {
             typed.unused(&["expose-auth"], "on an encrypted connection");
@@ -179,8 +255,9 @@ impl Plan {
     pub(crate) fn with_defaults(target: Target) -> Self {
         Self {
             target,
-            own: random_app_id(),
+            own: DefaultId::Random(PREFIX).to_app_id(),
             is_named: false,
+            is_generated: true,
             timeout: TIMEOUT,
             is_limited: false,
             is_metered: false,
@@ -193,6 +270,7 @@ impl Plan {
             exposes_auth: false,
             chunk_size: None,
             tls: Tls::new(),
+            tls_args: TlsArgs::default(),
         }
     }
 
@@ -258,17 +336,28 @@ fn http_headers(args: &DialArgs, context: &Context) -> Result<RequestHeaders, Fa
     })
 }
 
-/// A name that no other run has: two of one name would push each other out.
-fn random_app_id() -> AppId {
-    let random = Uuid::new_v4().simple().to_string();
-    let digits = random.get(..8).unwrap_or(&random);
-    let app = AppId::new(format!("nacp-cli-{digits}"));
-    app.expect("a short text of letters and digits is an AppId")
+/// The app id of a command that was given none.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum DefaultId {
+    Fixed(&'static str),
+    /// This text and 12 random hex digits, the fewest that a server trusts to be unguessable.
+    Random(&'static str),
+}
+
+impl DefaultId {
+    fn to_app_id(self) -> AppId {
+        let id = match self {
+            Self::Fixed(id) => id.to_owned(),
+            // A UUID's version follows its first 48 bits.
+            Self::Random(start) => format!("{start}{:012x}", Uuid::new_v4().as_u128() >> 80),
+        };
+        AppId::new(id).expect("the id is short and not empty")
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{DEFAULT_TARGET, random_app_id};
+    use super::{DEFAULT_TARGET, DefaultId, PREFIX};
     use crate::client::target::Target;
 
     #[test]
@@ -278,8 +367,8 @@ mod tests {
 
     #[test]
     fn two_runs_never_meet() {
-        let (one, other) = (random_app_id(), random_app_id());
+        let [one, other] = [DefaultId::Random(PREFIX); 2].map(DefaultId::to_app_id);
         assert_ne!(one, other);
-        assert_eq!(one.as_str().len(), "nacp-cli-".len() + 8);
+        assert_eq!(one.as_str().len(), "nacp-cli-".len() + 12);
     }
 }

@@ -21,6 +21,7 @@ use tokio::task::unconstrained;
 use tokio::time::Instant;
 
 use super::{Plan, Seen, diagnosis, stranger};
+use crate::client::audience;
 use crate::client::target::{Place, Target};
 use crate::error::exit::Exit;
 use crate::error::failure::Failure;
@@ -84,7 +85,9 @@ impl Session {
 
     async fn start_node(plan: &Plan, builder: Builder) -> Result<Self, Failure> {
         let node = builder.start().await;
-        let node = node.map_err(|error| Failure::local("start", error.to_string()))?;
+        let node = node.map_err(|error| {
+            audience::refusal(&error).unwrap_or_else(|| Failure::local("start", error.to_string()))
+        })?;
         let seen = Arc::new(watch::Sender::new(Seen::default()));
         watch_connections(&node, &seen)?;
         Ok(Self {

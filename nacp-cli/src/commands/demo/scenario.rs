@@ -81,6 +81,7 @@ async fn probe(
     let plan = Plan::with_defaults(Target {
         app: None,
         fallbacks: Vec::new(),
+        allows_plain: false,
         address: Place::Tcp(address.into()),
     });
     let checks = Checks {

@@ -3,6 +3,7 @@ use std::time::Duration;
 use nacp::{Builder, NApp};
 
 use super::{Trouble, abilities};
+use crate::client::audience;
 use crate::client::dial::part;
 use crate::client::target::Target;
 use crate::error::failure::Failure;
@@ -24,20 +25,14 @@ impl Friend {
     ///
     /// If the operating system does not let it.
     pub(super) async fn start(builder: Builder, trouble: Trouble) -> Result<Self, Failure> {
-        let node = abilities::add_to(builder, trouble).start().await?;
+        let node = abilities::add_to(builder, trouble).start().await;
+        let node =
+            node.map_err(|error| audience::refusal(&error).unwrap_or_else(|| error.into()))?;
         Ok(Self { node })
     }
 
     pub(crate) const fn node(&self) -> &NApp {
         &self.node
-    }
-
-    /// Whether it can be reached from this machine alone.
-    pub(super) fn is_private(&self) -> bool {
-        self.node
-            .listen_addrs()
-            .iter()
-            .all(|addr| addr.ip().is_loopback())
     }
 
     /// Where it can be reached: `APP@HOST:PORT`.
