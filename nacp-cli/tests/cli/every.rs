@@ -500,7 +500,7 @@ pub(crate) const FILTERS: [(&str, &str); 21] = [
     (r#"("id": ?)"[0-9a-f-]{36}""#, r#"$1"ID""#),
     (r"127\.0\.0\.1:\d+", "127.0.0.1:PORT"),
     ("PORT/[0-9a-f]{32}/", "PORT/TOKEN/"),
-    (r"nacp-cli-[0-9a-f]{8}\b", "nacp-cli-RANDOM"),
+    (r"nacp-cli-[0-9a-f]{12}\b", "nacp-cli-RANDOM"),
     (r"\d\d\d\d-\d\d-\d\dT[0-9:.]+Z", "TIME"),
     (r"median \d+\.\d+", "median TIME"),
     (r"\d+\.\d+ ?(ms|µs)\b", "TIME ms"),

@@ -49,7 +49,9 @@ fn closed_and_reset_port_checks_are_not_logged_on_any_listener() {
     // A listener that serves a client has accepted the checks before it.
     let check = |url: &Value| {
         let url = url.as_str().unwrap();
-        finish(start(&format!("check gateway@{url} --keys . --as client"))).code
+        let is_encrypted = url.starts_with("tls:") || url.starts_with("wss:");
+        let keys = if is_encrypted { " --keys ." } else { "" };
+        finish(start(&format!("check gateway@{url} --as client{keys}"))).code
     };
     let codes: Vec<_> = listeners.iter().map(check).collect();
     signal(gateway.id(), "TERM");

@@ -12,7 +12,7 @@ use std::io::{BufRead, BufReader};
 /// What differs from run to run, made alike.
 const FILTERS: [(&str, &str); 6] = [
     (r"127\.0\.0\.1:\d+", "127.0.0.1:PORT"),
-    (r"nacp-cli-[0-9a-f]{8}\b", "nacp-cli-RANDOM"),
+    (r"nacp-cli-[0-9a-f]{12}\b", "nacp-cli-RANDOM"),
     // How wide it is differs, too.
     (r" +\d+\.\d+ ms", " TIME ms"),
     (r"median \d+\.\d+", "median TIME"),

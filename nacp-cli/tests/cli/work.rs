@@ -4,6 +4,7 @@ mod hub;
 mod output;
 mod processes;
 mod shutdown;
+mod users;
 mod values;
 
 use std::fs;
