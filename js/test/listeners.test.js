@@ -39,6 +39,13 @@ test("`admit` allows that, and so does a CA, but only for the listener that requ
   await assert.rejects(app.listen("ws://0.0.0.0:0"), { message: REMEDY });
 });
 
+test("two apps that admit everybody can dial each other", async (t) => {
+  const [a, b] = await Promise.all(["a", "b"].map((name) => member(t, undefined, name, { admit: "everybody", abilities: { name: () => name } })));
+  const [atA, atB] = await Promise.all([a, b].map((app) => app.listen("127.0.0.1:0")));
+  const links = await Promise.all([a.connect(`b@${atB}`), b.connect(`a@${atA}`)]);
+  assert.deepEqual(await Promise.all(links.map((link) => link.request("name", {}))), ["b", "a"]);
+});
+
 test("without `admit`, a forwarded upgrade and one for another host are refused, and the remedy is logged once", async (t) => {
   const logged = t.mock.method(console, "warn", () => {});
   const address = await (await member(t, undefined, "bank")).listen("ws://127.0.0.1:0");

@@ -344,7 +344,7 @@ impl Io {
             && self.denied_offers.len() < MAX_DENIED
             && self.denied_offers.insert(name.clone())
         {
-            tracing::warn!(%app, name = name.as_str(), "this app gets no work for a name that it declares: to allow that, add `offer = [{:?}]` under [apps.{:?}] in a configuration file, or grant it `Allowed::offer`", name.as_str(), app.kind().as_ref().unwrap_or(app).as_str());
+            tracing::warn!(%app, name = name.as_str(), "this app gets no load-balanced work for a name that it declares: if it is a worker that should, add `offer = [{:?}]` under [apps.{:?}] in a configuration file, or grant it `Allowed::offer`", name.as_str(), app.kind().as_ref().unwrap_or(app).as_str());
         }
         is_allowed
     }

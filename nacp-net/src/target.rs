@@ -151,6 +151,17 @@ impl Target {
         copy
     }
 
+    /// Returns whether a failover among its addresses may lead beyond this machine, by their spelling.
+    #[doc(hidden)]
+    pub fn has_remote_fallback(&self) -> bool {
+        let urls = self
+            .addresses
+            .iter()
+            .filter_map(|it| it.parse::<SocketUrl>().ok());
+        let mut hosts = urls.filter_map(|url| Some(url.host()?.to_string()));
+        self.addresses.len() > 1 && hosts.any(|host| !crate::locality::is_loopback_host(&host))
+    }
+
     /// Moves the first `by` addresses to the end, so that the following one is dialled next.
     pub fn rotate(&mut self, by: usize) {
         let count = self.addresses.len();

@@ -24,6 +24,7 @@ import { parsePeer } from "../wire/validation.js";
  * @property {{ handshakeTimeout: number, takeoverProbe: number }} options
  * @property {(link: Link) => object} describe
  * @property {(app: string) => boolean} isDialling
+ * @property {import("./dialler.js").Dialler} dialler
  */
 
 /** @typedef {import("../../internal.js").App & Host} App */
@@ -71,7 +72,8 @@ async function decide(napp, channel, register, answer) {
   const inUse = { refusal: "appId-in-use" };
   for (;;) {
     if (napp.isReserved(from) && hasChosenId(verdict.user)) return answer({ refusal: "unauthorized" });
-    if (napp.isReserved(from) && verdict.user.role === "stranger") return answer(inUse);
+    // Two apps that admit everybody and dial each other would otherwise both wait for their own dial.
+    if (napp.isReserved(from) && verdict.user.role === "stranger" && !napp.dialler.isTurnedAway(from)) return answer(inUse);
     // Both dial each other, and one of the two connections is enough.
     if (payload.link && napp.isDialling(from) && napp.app < from) return answer(inUse);
     const link = napp.links.get(from);

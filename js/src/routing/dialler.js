@@ -49,6 +49,7 @@ const IMPATIENT_WAIT = 1000;
  * @property {Sleeper} sleeper Closed once the app is no longer wanted.
  * @property {number} wait The most milliseconds before the next redial.
  * @property {boolean} [isUrgent] Whether the credentials have changed since the last dial.
+ * @property {boolean} [isTurnedAway] Whether the app has answered the last register with `appId-in-use`.
  * @property {Failures} [failures]
  * @property {{ denials: Denials }} [forever]
  * @property {boolean} [isGateway] Unknown until the app has been online.
@@ -249,6 +250,11 @@ export class Dialler {
   /** @param {string} app */
   isDialling(app) {
     return [...this.#pending].some(({ sentTo }) => sentTo === app);
+  }
+
+  /** @param {string} app */
+  isTurnedAway(app) {
+    return Boolean(this.#wishes.get(app)?.isTurnedAway);
   }
 
   /** @param {Link} link */
@@ -495,7 +501,7 @@ export class Dialler {
    */
   async #register(wish, { address, addresses, auth, headers }, share, isStale) {
     const { link, sleeper } = wish;
-    wish.isUrgent = false;
+    wish.isUrgent = wish.isTurnedAway = false;
     this.#checkWanted(sleeper);
     if (link.isDirect) return false;
     const { id, app } = link;
@@ -507,6 +513,7 @@ export class Dialler {
       const { answer, early, channel, roundTrip } = await this.#exchange(request, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && refusalError(refusal));
+      wish.isTurnedAway = error?.reason === "appId-in-use";
       const dropIfOther = () => link.dropIfOtherUser(peer?.user, { isRegistered: true }) || this.#napp.identifyDialled?.(link, addresses);
       if (!error && !isObsolete() && dropIfOther()) {
         channel.close();

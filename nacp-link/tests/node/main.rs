@@ -55,6 +55,7 @@ mod settings;
 mod settlement;
 mod slow;
 mod statuses;
+mod strangers;
 mod streams;
 mod strict;
 mod subscriptions;

@@ -47,7 +47,12 @@ impl Driver {
             .map_or_else(Stages::default, |attempt| attempt.stages.clone());
         let headers = channel.peer_headers().clone();
         let validity = channel.peer_validity().clone();
-        let (is_local, is_page) = (channel.is_local(), channel.peer_proof().origin.is_some());
+        // A failover must not change the user of a dialled app.
+        let may_move = attempt
+            .upgrade()
+            .is_some_and(|it| it.target.has_remote_fallback());
+        let is_local = channel.is_local() && !may_move;
+        let is_page = channel.peer_proof().origin.is_some();
         let (connection, remote, proof) = channel.into_parts();
         let local = connection.local_addr();
         let (sender, mut receiver, writer) = connection.split();

@@ -270,6 +270,8 @@ impl Node {
         if let Some(user) = applicant.terms.user.as_ref()
             && !applicant.is_our_gateway
             && self.is_reserved_directly(&applicant.app, user)
+            // Two apps that admit everybody and dial each other would otherwise both wait for their own dial.
+            && (user.has_principal() || !self.dials.is_turned_away(&applicant.app))
         {
             // A stranger may be the app itself, which must keep trying until our dial has reached it.
             let why = match user.has_principal() {

@@ -145,6 +145,12 @@ impl Dials {
         dial.is_some_and(|dial| dial.peer.is_some())
     }
 
+    /// Returns whether an app has told our present attempt that our id is in use.
+    pub(super) fn is_turned_away(&self, app: &AppId) -> bool {
+        let dial = self.of(app).and_then(|id| self.by_id.get(id));
+        dial.is_some_and(|dial| dial.was_refused())
+    }
+
     pub(crate) fn ids(&self) -> Vec<DialId> {
         self.by_id.keys().collect()
     }
