@@ -1,30 +1,30 @@
 //! Job stores written by each release open with all their jobs. `programs/write_store.rs` defines the contents.
 
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::io;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use std::{io, process};
 
 use anyhow::{Context as _, Result};
 use flate2::read::GzDecoder;
 use nacp::jobs::JobState;
 use nacp::store::JobStore;
 use nacp::{HandlerError, JobContext, NApp, Payload, RequestError};
+use tempfile::{NamedTempFile, TempPath};
 use tokio::sync::watch;
 
 use crate::FIXTURES;
 
 /// A private, unpacked copy of a fixture.
-pub(super) struct StoreFile(PathBuf);
+pub(super) struct StoreFile(TempPath);
 
 impl StoreFile {
     pub(super) fn unpack(release: &str, name: &str) -> Result<Self> {
         let fixture = File::open(format!("{FIXTURES}/{release}/{name}.redb.gz"))?;
-        let name = format!("{name}-{release}-{}.redb", process::id());
-        let file = Self(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
-        io::copy(&mut GzDecoder::new(fixture), &mut File::create(&file.0)?)?;
-        Ok(file)
+        let mut file = NamedTempFile::new_in(env!("CARGO_TARGET_TMPDIR"))?;
+        io::copy(&mut GzDecoder::new(fixture), &mut file)?;
+        Ok(Self(file.into_temp_path()))
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -42,12 +42,6 @@ impl StoreFile {
         };
         let runtime = tokio::runtime::Runtime::new()?;
         runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), run).await? })
-    }
-}
-
-impl Drop for StoreFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
     }
 }
 

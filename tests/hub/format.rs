@@ -179,6 +179,13 @@ async fn a_store_in_format_6_opens_whole() -> Outcome {
     .await
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_store_in_format_7_opens_whole() -> Outcome {
+    let (_folder, path) = unpack("7")?;
+    Cluster::test(false, async |cluster| check_plans(cluster, &path).await).await?;
+    Cluster::test(false, async |cluster| check(cluster, &path).await).await
+}
+
 async fn check_archived(path: &Path) -> Outcome {
     Cluster::test(false, async |cluster| {
         check(cluster, path).await?;

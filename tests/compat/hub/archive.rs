@@ -1,11 +1,16 @@
 //! Format 5: the jobs `moved`, `failed`, `aborted` and `succeeded` are archived, and `retried` was. `programs/write_archive.rs`
 //! defines the contents.
 
-use anyhow::Result;
-use nacp::RequestError;
-use nacp::hub::{AttemptEnd, HubConfig};
+use std::time::Duration;
 
-use super::{Apps, Store};
+use anyhow::Result;
+use nacp::auth::{Admission, Applicant};
+use nacp::hub::{AttemptEnd, HubConfig, JobOptions, JobQuery};
+use nacp::{NApp, RequestError};
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+
+use super::{Apps, CENTURY, Store};
 
 async fn every_job_is_listed(apps: &Apps) -> Result<()> {
     let expected = [
@@ -90,18 +95,51 @@ async fn every_job_continues(apps: &Apps) -> Result<()> {
     Ok(())
 }
 
+/// At a hub with a policy, each app is another user. The stored keys were shared.
+async fn another_user_finds_an_outcome_only_by_its_key(store: &Store) -> Result<()> {
+    let mut config = HubConfig::new(["render"]);
+    config.keep_results = CENTURY;
+    let builder = NApp::builder("hub").listen("127.0.0.1:0");
+    let builder = builder.policy_with(async |_: Applicant| Admission::admit());
+    let hub = store.attach(builder, config).await?.start().await?;
+    let mut june = JobQuery::default();
+    june.batch = Some("june".to_owned());
+    for (id, expected) in [
+        ("other", &[][..]),
+        ("caller", &["moved", "failed", "succeeded", "recent"]),
+    ] {
+        let app = NApp::builder(id).start().await?;
+        app.connect(hub.listen_addrs()[0]).await?;
+        let mut jobs = app.submitter("hub", "render", JobOptions::default());
+        jobs.push(Some("moved"), &10).await?;
+        jobs.push(Some("succeeded"), &50).await?;
+        let report = jobs.flush().await?;
+        assert_eq!((report.created, report.existing), (0, 2), "{id}");
+        let mut job = app.run("hub", "render", &50).key("succeeded").await?;
+        assert_eq!(job.response::<String>().await?, "50 frames");
+        let listed = app.job_results("hub", &june).await?.jobs.into_iter();
+        let keys = Vec::from_iter(listed.map(|job| job.record.key.unwrap()));
+        assert_eq!(keys, expected);
+        app.terminate().await;
+    }
+    hub.terminate().await;
+    Ok(())
+}
+
 /// Returns the number of jobs in each segment. Its entry has two bytes of CBOR, and then one bit for each of 1024 stubs.
 fn archived(store: &Store) -> Result<Vec<u32>> {
     let count = |entry: Vec<u8>| entry[2..130].iter().map(|bits| bits.count_ones()).sum();
     Ok(store.values(b"HNM")?.into_iter().map(count).collect())
 }
 
-/// Starts two hubs in turn. The first may migrate the store.
+/// Starts three hubs in turn. The first may migrate the store.
 fn check(store: &Store) -> Result<()> {
     assert_eq!(store.format()?, 5);
     assert_eq!(archived(store)?, [4]);
     assert_eq!(store.values(b"HT")?.len(), 1, "the record of `moved`");
     store.serve(HubConfig::new(["render"]), nothing_has_changed)?;
+    let users = another_user_finds_an_outcome_only_by_its_key(store);
+    Runtime::new()?.block_on(async { timeout(Duration::from_secs(60), users).await? })?;
     store.serve(HubConfig::new(["render"]), async |apps| {
         nothing_has_changed(apps).await?;
         every_job_continues(apps).await

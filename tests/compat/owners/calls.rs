@@ -13,7 +13,8 @@ use super::{Host, Mode, connected};
 use crate::spool::copy;
 
 #[tokio::main(flavor = "current_thread")]
-async fn check(name: &str, mode: Mode, ending: &str) -> Result<()> {
+async fn check(mode: Mode, ending: &str) -> Result<()> {
+    let name = mode.name();
     let (folder, printed) = copy("0.2.7", &format!("owners-spool-{name}-{ending}"))?;
     let (sender, mut receiver) = unbounded_channel();
     let record = move |ctx: AbilityContext, host: Host| {
@@ -40,7 +41,7 @@ async fn check(name: &str, mode: Mode, ending: &str) -> Result<()> {
 
     // The first call had been delivered.
     let sent = Vec::from_iter(printed.lines());
-    let user = (mode == Mode::Isolated).then(|| "user:ann".to_owned());
+    let user = (mode != Mode::Open).then(|| "user:ann".to_owned());
     let call = |number: u8| {
         let stage_and_id = sent[usize::from(number) - 1].to_owned();
         (stage_and_id, Host::argument(number), user.clone())
@@ -50,7 +51,7 @@ async fn check(name: &str, mode: Mode, ending: &str) -> Result<()> {
     Ok(spool.close().await?)
 }
 
-test_endings!(open, |ending| check("open", Mode::Open, ending));
-test_endings!(policy, |ending| check("policy", Mode::Policy, ending));
-test_endings!(private, |ending| check("private", Mode::Private, ending));
-test_endings!(isolated, |ending| check("isolated", Mode::Isolated, ending));
+test_endings!(open, |ending| check(Mode::Open, ending));
+test_endings!(policy, |ending| check(Mode::Policy, ending));
+test_endings!(private, |ending| check(Mode::Private, ending));
+test_endings!(isolated, |ending| check(Mode::Isolated, ending));

@@ -1,162 +1,73 @@
-//! The jobs of six callers, at a worker and at a hub. Each submitted a common key and a key of its own in each stage.
+//! Each caller finds the stored jobs that it could reach, lists only its own, and runs none of them again.
 
 use std::iter;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use nacp::hub::{HubConfig, JobQuery};
-use nacp::jobs::JobState;
-use nacp::store::JobStore;
-use nacp::{Builder, HandlerError, JobContext, NApp, RequestError};
-use serde::{Deserialize, Serialize};
-use tokio::runtime::Runtime;
-use tokio::sync::watch;
-use tokio::time::timeout;
+use nacp::hub::JobQuery;
+use nacp::jobs::{JobState, Signal};
+use nacp::{NApp, RequestError};
 
+use super::fixture::{Job, NEWCOMERS, SUBMITTERS};
+use super::site::{LATER, Server, Site, join, run};
 use super::{Host, Mode, connected};
-use crate::hub::{CENTURY, Store};
-use crate::store::StoreFile;
 
-/// Submitters are numbered from 1, in this order. The ids of the last two were generated.
-const SUBMITTERS: [&str; 6] = [
-    "ann/laptop",
-    "ann/phone",
-    "bob/laptop",
-    "meter",
-    "backend/*",
-    "cron/*",
-];
-const NEWCOMERS: [&str; 4] = ["ann/tablet", "backend/new", "cron/new", "ann"];
-
-impl Mode {
-    /// Returns the submitters whose keys each of the `SUBMITTERS` and then each of the `NEWCOMERS` reaches.
-    const fn reach(self) -> [&'static [u8]; 10] {
-        match self {
-            Self::Open | Self::Policy => [&[1, 2, 3, 4, 5, 6]; 10],
-            Self::Private => [&[1], &[2], &[3], &[4], &[5], &[6], &[], &[5], &[], &[]],
-            Self::Isolated => [
-                &[1, 2],
-                &[1, 2],
-                &[3],
-                &[4],
-                &[5],
-                &[6],
-                &[1, 2],
-                &[],
-                &[],
-                &[],
-            ],
-        }
-    }
-
-    /// Returns the stored jobs in their order of submission. A common key belongs to the first submitter in its scope.
-    fn jobs(self) -> Vec<Job> {
-        let mut jobs = Vec::new();
-        for (tens, stage) in [(10, "running"), (20, "queued"), (30, "finished")] {
-            for (submitter, reach) in (1..=6).zip(self.reach()) {
-                let job = |key, number| Job {
-                    stage,
-                    key,
-                    argument: Host::argument(number),
-                    submitter,
-                };
-                jobs.extend((reach[0] == submitter).then(|| job(stage.to_owned(), tens)));
-                jobs.push(job(format!("{stage}-{submitter}"), tens + submitter));
-            }
-        }
-        jobs
-    }
+/// Returns the id of each submitter and newcomer, with the submitters whose keys it reaches.
+fn callers(mode: Mode, submitters: &[String]) -> impl Iterator<Item = (&str, &'static [u8])> {
+    let ids = submitters.iter().map(String::as_str).chain(NEWCOMERS);
+    ids.zip(mode.reach())
 }
 
-struct Job {
-    stage: &'static str,
-    key: String,
-    argument: Host,
-    submitter: u8,
+async fn each_caller_lists_and_controls_only_its_own(site: &Site, ids: &[String]) -> Result<()> {
+    for (number, (id, reach)) in (1..).zip(callers(site.mode, ids)) {
+        let own = match site.mode {
+            Mode::Everybody | Mode::Policy => &[number],
+            Mode::Open | Mode::Private | Mode::Isolated => reach,
+        };
+        check_lists(site, id, own).await.context(id.to_owned())?;
+    }
+    // A worker in the other modes has no rights.
+    if site.is_hub || site.mode == Mode::Private {
+        check_lists(site, "operator", &[1, 2, 3, 4, 5, 6]).await?;
+    }
+    Ok(())
 }
 
-impl Job {
-    fn name(&self) -> &'static str {
-        if self.stage == "queued" {
-            "sweep"
-        } else {
-            "scan"
-        }
+/// Expects an app to list exactly the jobs of these submitters, and to reach no other by its id.
+async fn check_lists(site: &Site, id: &str, own: &[u8]) -> Result<()> {
+    let caller = site.caller(id).await?;
+    let mut jobs = site.mode.jobs();
+    jobs.retain(|job| own.contains(&job.submitter));
+    if site.is_hub {
+        let mut june = JobQuery::default();
+        june.batch = Some("june".to_owned());
+        let results = caller.job_results("server", &june).await?.jobs;
+        let keys = Vec::from_iter(results.into_iter().map(|job| job.record.key.unwrap()));
+        assert_eq!(keys, Vec::from_iter(jobs.iter().map(|it| &*it.key)), "{id}");
     }
+    jobs.retain(|job| job.stage != "finished");
+    let listed = caller.jobs("server").await?;
+    let keys = Vec::from_iter(listed.iter().map(|job| job.key.as_deref().unwrap()));
+    assert_eq!(keys, Vec::from_iter(jobs.iter().map(|it| &*it.key)), "{id}");
 
-    fn report(&self) -> Report {
-        Report {
-            argument: self.argument,
-            checkpoint: (self.stage != "queued").then(|| Host::checkpoint(self.submitter)),
-            submitter: self.submitter,
-        }
+    let mut others = site.app.jobs("server").await?;
+    others.retain(|job| listed.iter().all(|it| it.id != job.id));
+    for job in others {
+        let outcome = caller.steer("server", &job.id, Signal::Abort).await;
+        assert!(outcome.is_err(), "{id} has aborted {job:?}");
     }
+    caller.terminate().await;
+    Ok(())
 }
 
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct Report {
-    argument: Host,
-    checkpoint: Option<Host>,
-    submitter: u8,
-}
-
-#[derive(Clone, Default)]
-struct Handler {
-    /// The key and the submitter of each job that has started.
-    started: Arc<Mutex<Vec<(String, u8)>>>,
-    may_finish: watch::Sender<bool>,
-}
-
-impl Handler {
-    async fn run(self, ctx: JobContext, argument: Host) -> Result<Report, HandlerError> {
-        let (key, submitter) = (ctx.key().unwrap(), ctx.headers()["submitter"].parse()?);
-        self.started
-            .lock()
-            .unwrap()
-            .push((key.to_owned(), submitter));
-        let mut may_finish = self.may_finish.subscribe();
-        tokio::select! {
-            _ = may_finish.wait_for(|may| *may) => {}
-            why = ctx.interrupted() => return Err(why.into()),
-        }
-        let checkpoint = ctx.last_checkpoint()?;
-        Ok(Report {
-            argument,
-            checkpoint,
-            submitter,
-        })
+async fn each_caller_gets_the_results_in_its_reach(site: &Site, ids: &[String]) -> Result<()> {
+    let jobs = site.mode.jobs();
+    for (id, reach) in callers(site.mode, ids) {
+        let caller = site.caller(id).await?;
+        let checked = check_reach(&caller, &jobs, reach).await;
+        checked.with_context(|| format!("as {id}"))?;
+        caller.terminate().await;
     }
-
-    fn add_to(&self, builder: Builder) -> Builder {
-        let handler = || (self.clone(), Self::run);
-        builder
-            .job("scan", handler())
-            .at_most(20)
-            .job("sweep", handler())
-            .at_most(1)
-    }
-
-    /// Lets the jobs finish. Each caller then gets exactly the results in its reach, and only the unfinished jobs have run, once.
-    async fn finish(&self, mode: Mode, server: &NApp, submitters: &[String]) -> Result<()> {
-        self.may_finish.send_replace(true);
-        let jobs = mode.jobs();
-        let callers = submitters.iter().map(String::as_str).chain(NEWCOMERS);
-        for (id, reach) in callers.zip(mode.reach()) {
-            let caller = connected(NApp::builder(id), server).await?;
-            check_reach(&caller, &jobs, reach)
-                .await
-                .with_context(|| format!("as {id}"))?;
-            caller.terminate().await;
-        }
-        let unfinished = jobs.into_iter().filter(|job| job.stage != "finished");
-        let mut expected = Vec::from_iter(unfinished.map(|job| (job.key, job.submitter)));
-        let mut started = self.started.lock().unwrap().clone();
-        expected.sort();
-        started.sort();
-        assert_eq!(started, expected);
-        Ok(())
-    }
+    Ok(())
 }
 
 async fn check_reach(caller: &NApp, jobs: &[Job], reach: &[u8]) -> Result<()> {
@@ -165,26 +76,56 @@ async fn check_reach(caller: &NApp, jobs: &[Job], reach: &[u8]) -> Result<()> {
         .iter()
         .filter(|job| reached.iter().all(|it| it.key != job.key))
     {
-        let mut joined = caller.join("server", job.name(), &job.key).await?;
-        let outcome = joined.response::<Report>().await;
+        let outcome = join(caller, (job.name(), &job.key)).await;
         let is_hidden = matches!(outcome, Err(RequestError::NotFound(_)));
-        assert!(
-            is_hidden,
-            "{} got {}: {outcome:?}",
-            caller.app_id(),
-            job.key
-        );
+        let (id, key) = (caller.app_id(), &job.key);
+        assert!(is_hidden, "{id} got {key}: {outcome:?}");
     }
     for job in reached {
-        let run = async |argument| {
-            let request = caller.run("server", job.name(), &argument).key(&job.key);
-            request.await?.response::<Report>().await
-        };
-        assert_eq!(run(job.argument).await?, job.report());
-        let refusal = run(Host::argument(0)).await.unwrap_err();
+        let key = (job.name(), &*job.key);
+        assert_eq!(run(caller, key, job.argument).await?, job.report());
+        let refusal = run(caller, key, Host::argument(0)).await.unwrap_err();
         assert_eq!(refusal.why(), Some("key-in-use"));
     }
     Ok(())
+}
+
+fn only_the_unfinished_jobs_have_run_once(site: &Site) {
+    let mut unfinished = site.mode.jobs();
+    unfinished.retain(|job| job.stage != "finished");
+    let mut expected = Vec::from_iter(unfinished.into_iter().map(|job| (job.key, job.submitter)));
+    let mut started = site.take_started();
+    expected.sort();
+    started.sort();
+    assert_eq!(started, expected);
+}
+
+/// The next process of `cron/*` has another id. It could reach a shared key, but a private one would run again.
+async fn a_generated_id_runs_no_key_again(site: &Site) -> Result<()> {
+    let jobs = site.mode.jobs();
+    let job = jobs.iter().find(|job| job.key == "finished-6").unwrap();
+    let names = tempfile::tempdir()?;
+    let builder = NApp::builder("cron/*").names_in(names.path());
+    let caller = connected(builder, &site.app).await?;
+    let outcome = run(&caller, ("scan", &job.key), job.argument).await;
+    match site.mode {
+        Mode::Open | Mode::Everybody | Mode::Policy => assert_eq!(outcome?, job.report()),
+        Mode::Private | Mode::Isolated => assert_eq!(outcome.unwrap_err().why(), Some("forbidden")),
+    }
+    Ok(())
+}
+
+/// Returns how many jobs one new key is for Ann's two apps and for Bob.
+async fn a_new_key_belongs_to_its_user(site: &Site) -> Result<usize> {
+    let is_shared = matches!(site.mode, Mode::Open | Mode::Everybody);
+    let bobs = if is_shared { 41 } else { 42 };
+    for (id, number) in [("ann/laptop", 41), ("ann/phone", 41), ("bob/laptop", bobs)] {
+        let (caller, argument) = (site.caller(id).await?, Host::argument(number));
+        let report = run(&caller, ("scan", "new"), argument).await?;
+        assert_eq!(report.argument, argument);
+        caller.terminate().await;
+    }
+    Ok(if is_shared { 1 } else { 2 })
 }
 
 /// Returns the ids of the `SUBMITTERS`, given the key and the caller of each job.
@@ -260,82 +201,38 @@ async fn list_at_hub(mode: Mode, hub: &NApp) -> Result<Vec<String>> {
     Ok(ids)
 }
 
-/// Dropping the runtime closes the store, as a process exit would.
-fn in_own_runtime(serve: impl Future<Output = Result<()>>) -> Result<()> {
-    Runtime::new()?.block_on(async { timeout(Duration::from_secs(60), serve).await? })
-}
-
-/// The first start may migrate the store, so the jobs must also outlast it.
-fn check_worker(name: &str, mode: Mode, ending: &str) -> Result<()> {
-    let file = StoreFile::unpack("0.2.7", &format!("owners-worker-{name}-{ending}"))?;
-    let serve = async |is_last| {
-        let handler = Handler::default();
-        let builder = mode.server()?.jobs(JobStore::open(file.path())?);
-        let worker = handler
-            .add_to(builder.keep_results(CENTURY))
-            .start()
-            .await?;
-        let submitters = list_at_worker(mode, &worker).await?;
-        if is_last {
-            handler.finish(mode, &worker, &submitters).await?;
-        }
-        worker.drain(Duration::from_secs(10)).await;
-        Ok(())
+/// Checks the server's own list, and returns the ids of the submitters.
+async fn every_job_is_listed(site: &Site) -> Result<Vec<String>> {
+    let ids = match site.is_hub {
+        true => list_at_hub(site.mode, &site.app).await?,
+        false => list_at_worker(site.mode, &site.app).await?,
     };
-    in_own_runtime(serve(false))?;
-    in_own_runtime(serve(true))
+    each_caller_lists_and_controls_only_its_own(site, &ids).await?;
+    Ok(ids)
 }
 
-fn check_hub(mode: Mode, store: &Store) -> Result<()> {
-    let serve = async |is_last| {
-        let mut config = HubConfig::new(["scan", "sweep"]);
-        (config.keep_results, config.lease) = (CENTURY, Duration::from_secs(3600));
-        let hub = store.attach(mode.server()?, config).await?.start().await?;
-        let submitters = list_at_hub(mode, &hub).await?;
-        if is_last {
-            // With the recorded worker's name, the hub learns at once that its attempts are lost.
-            let handler = Handler::default();
-            let worker = connected(handler.add_to(NApp::builder("worker")), &hub).await?;
-            handler.finish(mode, &hub, &submitters).await?;
-            worker.terminate().await;
-        }
-        hub.terminate().await;
+/// The first start may migrate the store, the second finishes the jobs, and the third must run none.
+fn check(server: Server<'_>, mode: Mode) -> Result<()> {
+    let ids = server.serve(mode, async |site| every_job_is_listed(site).await)?;
+    server.serve(mode, async |site| {
+        every_job_is_listed(site).await?;
+        site.finish(&[]).await?;
+        each_caller_gets_the_results_in_its_reach(site, &ids).await?;
+        a_generated_id_runs_no_key_again(site).await?;
+        only_the_unfinished_jobs_have_run_once(site);
+        let jobs = a_new_key_belongs_to_its_user(site).await?;
+        assert_eq!(site.take_started(), vec![("new".to_owned(), LATER); jobs]);
         Ok(())
-    };
-    in_own_runtime(serve(false))?;
-    in_own_runtime(serve(true))
+    })?;
+    server.serve(mode, async |site| {
+        site.finish(&[]).await?;
+        each_caller_gets_the_results_in_its_reach(site, &ids).await?;
+        a_generated_id_runs_no_key_again(site).await?;
+        a_new_key_belongs_to_its_user(site).await?;
+        assert_eq!(site.take_started(), []);
+        Ok(())
+    })
 }
 
-test_endings!(open_worker, |ending| check_worker(
-    "open",
-    Mode::Open,
-    ending
-));
-test_endings!(policy_worker, |ending| check_worker(
-    "policy",
-    Mode::Policy,
-    ending
-));
-test_endings!(private_worker, |ending| check_worker(
-    "private",
-    Mode::Private,
-    ending
-));
-test_endings!(isolated_worker, |ending| check_worker(
-    "isolated",
-    Mode::Isolated,
-    ending
-));
-
-// The release refuses to start a hub that isolates its users.
-test_hub!(open_hub, "0.2.7", "owners-hub-open", |store| check_hub(
-    Mode::Open,
-    store
-));
-test_hub!(policy_hub, "0.2.7", "owners-hub-policy", |store| check_hub(
-    Mode::Policy,
-    store
-));
-test_hub!(private_hub, "0.2.7", "owners-hub-private", |store| {
-    check_hub(Mode::Private, store)
-});
+test_workers!(check);
+test_hubs!(check);
