@@ -28,6 +28,10 @@ A spool is the folder in which an app keeps calls until they are delivered. A
 dead letter is a call that no retry can deliver. Evicted and damaged records
 are counted since the spool was created.
 
+A record 'of principals' waits until its user is logged in. One with its 'user
+unknown' was made before the destination had named the user. After a restart of
+the app it runs as no principal, unless the spool is opened with `any_user`.
+
 This takes no lock and changes no file, so it works while the app runs. Records
 that were delivered in the last second may still count. CSV has the
 destinations, or with --dead-letters the letters. The exit code is 0 whatever
@@ -71,6 +75,8 @@ struct Depth<'a> {
     bytes: u64,
     dead_letters: u64,
     dead_letter_bytes: u64,
+    of_principals: u64,
+    of_unknown_user: u64,
 }
 
 #[derive(Serialize)]
@@ -168,7 +174,14 @@ fn print_status(status: &Status, output: &mut Output) -> io::Result<()> {
         ("evicted", status.evicted.to_string()),
         ("damaged", status.damaged.to_string()),
     ];
-    for (name, value) in totals {
+    let sum = |count: fn(&DestinationStatus) -> u64| status.destinations.iter().map(count).sum();
+    let owners: [(_, u64); 2] = [
+        ("of principals", sum(|it| it.of_principals)),
+        ("user unknown", sum(|it| it.of_unknown_user)),
+    ];
+    let owners = owners.into_iter().filter(|(_, count)| *count > 0);
+    let owners = owners.map(|(name, count)| (name, count.to_string()));
+    for (name, value) in totals.into_iter().chain(owners) {
         output.human(format_args!("{name:14}{value}"))?;
     }
     let cells = |it: &DestinationStatus| {
@@ -248,6 +261,8 @@ impl<'a> Report<'a> {
             bytes: it.bytes,
             dead_letters: it.dead_letters,
             dead_letter_bytes: it.dead_letter_bytes,
+            of_principals: it.of_principals,
+            of_unknown_user: it.of_unknown_user,
         };
         Self {
             records: status.records,

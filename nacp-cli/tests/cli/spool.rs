@@ -72,6 +72,7 @@ fn records_and_dead_letters_are_shown_while_the_spool_is_open() {
 dead letters  1 (56 B)
 evicted       0
 damaged       0
+user unknown  3
 
 DESTINATION            RECORDS    DEAD LETTERS
 control                2 (112 B)  1 (56 B)
@@ -99,8 +100,10 @@ ARGUMENT     {{"celsius":0}}
             "schema": "nacp-cli/spool/1", "ok": true, "exit": 0,
             "records": 3, "bytes": 163, "dead_letters": 1, "dead_letter_bytes": 56, "evicted": 0, "damaged": 0,
             "destinations": [
-                {"destination": control, "records": 2, "bytes": 112, "dead_letters": 1, "dead_letter_bytes": 56},
-                {"destination": any, "records": 1, "bytes": 51, "dead_letters": 0, "dead_letter_bytes": 0},
+                {"destination": control, "records": 2, "bytes": 112, "dead_letters": 1, "dead_letter_bytes": 56,
+                 "of_principals": 0, "of_unknown_user": 2},
+                {"destination": any, "records": 1, "bytes": 51, "dead_letters": 0, "dead_letter_bytes": 0,
+                 "of_principals": 0, "of_unknown_user": 1},
             ],
             "letters": [{
                 "id": id, "destination": control, "ability": "report",
@@ -116,8 +119,7 @@ fn evictions_are_counted() {
     let spool = spooler.open(&path, |it| it.max_records(2).overflow(Overflow::Evict));
     spooler.send(&spool, (0..5).map(|it| reading(Some("control"), it)));
     spooler.close(&spool);
-    let totals =
-        "records       2 (112 B)\ndead letters  0 (0 B)\nevicted       3\ndamaged       0\n";
+    let totals = "records       2 (112 B)\ndead letters  0 (0 B)\nevicted       3\ndamaged       0\nuser unknown  2\n";
     assert_eq!(shown(&path, &[]).split_once("\nDEST").unwrap().0, totals);
 }
 
@@ -218,7 +220,7 @@ fn a_path_that_is_no_spool_of_this_format_fails_with_a_remedy_and_stays_as_it_is
     let (empty, foreign, newer) = (folder(), folder(), folder());
     let (missing, file) = (format!("{empty}/missing"), format!("{foreign}/notes.txt"));
     fs::write(&file, "text").unwrap();
-    fs::write(format!("{newer}/nacp-spool-2"), "").unwrap();
+    fs::write(format!("{newer}/nacp-spool-3"), "").unwrap();
     let before = [&empty, &foreign, &newer].map(|path| files(path));
     let wrong = (
         "not-a-spool",
@@ -230,7 +232,7 @@ fn a_path_that_is_no_spool_of_this_format_fails_with_a_remedy_and_stays_as_it_is
         (&file, "is a file, but a spool is a folder", wrong),
         (&empty, "is a folder, but not a spool", wrong),
         (&foreign, "is a folder, but not a spool", wrong),
-        (&newer, "has format 2, which this release cannot read", old),
+        (&newer, "has format 3, which this release cannot read", old),
     ] {
         let (run, message) = (run(&["spool", path, "--json"]), format!("{path} {fact}"));
         assert_eq!(run.stderr, format!("error: {message}\nhint: {hint}\n"));
