@@ -1,12 +1,16 @@
 //! `nacp-cli hub`, `work` and `call` of the last release and of the current code, in every mixture.
 
+use std::fs::File;
+use std::io;
+
 use anyhow::{Context as _, Result, ensure};
+use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
+use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::background::{Background, cli};
 use crate::process::Version::{Current, Released};
 use crate::process::{REPLY_TIMEOUT, Version};
 
@@ -21,42 +25,6 @@ echo '{"progress":"committed"}' >>"$NACP_FIFO"
 until [ -e finish ]; do sleep 0.05; done
 echo finished
 "#;
-
-/// A command that keeps running, and prints one JSON document per line.
-struct Background {
-    child: Child,
-    lines: Lines<BufReader<ChildStdout>>,
-}
-
-impl Background {
-    fn start(command: &mut Command) -> Result<Self> {
-        let mut child = command.spawn()?;
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Ok(Self { child, lines })
-    }
-
-    /// Returns the next document in which `field` has this value.
-    async fn until(&mut self, field: &str, value: impl Into<Value>) -> Result<Value> {
-        let value = value.into();
-        let step = || format!("waiting for {field} {value}");
-        loop {
-            let line = timeout(REPLY_TIMEOUT, self.lines.next_line()).await;
-            let line = line.with_context(step)??.with_context(step)?;
-            let document: Value = serde_json::from_str(&line)?;
-            if document[field] == value {
-                return Ok(document);
-            }
-        }
-    }
-
-    async fn drain(mut self) -> Result<()> {
-        let pid = self.child.id().context("it has exited")?.to_string();
-        ensure!(Command::new("kill").arg(pid).status().await?.success());
-        let status = timeout(REPLY_TIMEOUT, self.child.wait()).await??;
-        ensure!(status.success(), "the drain ended with {status}");
-        Ok(())
-    }
-}
 
 struct Cluster {
     folder: TempDir,
@@ -75,13 +43,8 @@ impl Cluster {
     }
 
     fn cli(&self, version: Version, args: &str) -> Result<Command> {
-        let mut command = version.command("nacp-cli")?;
+        let mut command = cli(version, self.folder.path())?;
         command
-            .current_dir(&self.folder)
-            .env_clear()
-            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-            .env("HOME", self.folder.path())
-            .env("TMPDIR", self.folder.path())
             .envs(self.address.iter().map(|address| ("NACP_TARGET", address)))
             .env("NACP_OUTPUT", "ndjson")
             .args(args.split(' '));
@@ -186,6 +149,22 @@ async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
     assert_eq!(call.until("exit", 0).await?["result"], "finished");
     assert_eq!(cluster.run("result queued", 0).await?["result"], "finished");
     worker.drain().await
+}
+
+/// It would not find a user's keys there, and so would run them again.
+#[tokio::test]
+async fn an_old_hub_refuses_a_store_in_format_7() -> Result<()> {
+    let cluster = Cluster::new(Released)?;
+    let fixture = File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/store/hub-7.redb.gz"))?;
+    let mut store = File::create(cluster.folder.path().join("jobs.redb"))?;
+    io::copy(&mut GzDecoder::new(fixture), &mut store)?;
+    let hub = "hub --store jobs.redb --job work --listen 127.0.0.1:0";
+    for args in [hub, &format!("{hub} --check")] {
+        let refusal = cluster.run(args, 8).await?.to_string();
+        let reason = "has hub format 7 and this release reads up to format 6: upgrade the hub";
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+    Ok(())
 }
 
 #[tokio::test]

@@ -2,6 +2,8 @@
 #![cfg(test)]
 
 #[cfg(unix)]
+mod background;
+#[cfg(unix)]
 mod commands;
 #[cfg(target_os = "linux")]
 mod deploys;
@@ -10,6 +12,8 @@ mod process;
 mod proxy;
 mod services;
 mod spools;
+#[cfg(unix)]
+mod upgrade;
 mod web;
 
 use std::time::Duration;
