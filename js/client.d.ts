@@ -21,7 +21,7 @@ export type {
 export function connect(address: string | URL, options?: ConnectionOptions): Connection;
 
 export interface ConnectionOptions
-  extends Pick<Options, "auth" | "limits" | "grace" | "ackTimeout" | "heartbeatInterval" | "connectTimeout" | "responseTimeout" | "maxReconnectDelay">,
+  extends Pick<Options, "auth" | "exposeAuth" | "limits" | "grace" | "ackTimeout" | "heartbeatInterval" | "connectTimeout" | "responseTimeout" | "maxReconnectDelay">,
     Pick<ConnectOptions, "httpHeaders"> {
   /**
    * Returns the open connection that was made with this option and the same address, if there is one, so that hot reloads add no links.

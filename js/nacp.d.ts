@@ -464,6 +464,8 @@ export interface Options<Api = unknown> {
    * for each address. If it throws or takes longer, the dial fails and is retried.
    */
   auth?: unknown;
+  /** Allows `auth`, HTTP headers, a URL's query and a proxy's password to reach another machine in plain text. By default the dial fails as `exposed`. */
+  exposeAuth?: boolean;
   /** Node only. Applies to `tls://` and `wss://`. Each dial reads the object again; a listener reads it once. */
   tls?: Tls;
   /**

@@ -96,7 +96,7 @@ impl NApp {
     }
 
     /// Adopts a connection that was accepted elsewhere, for example by an HTTP server. The policy
-    /// authenticates it; without a policy, any client is admitted.
+    /// authenticates it. Without one, its client is a stranger, unless the channel is [local](Channel::local).
     ///
     /// Set the peer's address with [`Channel::remote`]: **without it, guesses of a credential are not throttled.** If that is one of
     /// the builder's `trusted_proxies`, the client's address is taken from `X-Forwarded-For` in [`Channel::headers`].

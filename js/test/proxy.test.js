@@ -150,6 +150,15 @@ test("TLS in a tunnel is verified for the target's name, and carries a credentia
   assert.equal(names.at(-1), "svc.test");
 });
 
+test("a query and a proxy's password go beyond loopback in plain text only with exposeAuth", async (t) => {
+  const { proxy, tunnel } = await setUp(t);
+  await assert.rejects(member(t, "svc@ws://svc.invalid/?token=7", "a"), { reason: "exposed" });
+  const remote = { proxy: "ann:secret@proxy.invalid" };
+  await assert.rejects(member(t, "svc@wss://svc.invalid", "b", remote), { reason: "exposed", message: /set `exposeAuth`$/ });
+  const [{ sent }] = await Promise.all([tunnel(), member(t, "svc@ws://svc.test/?token=7", "c", { proxy, exposeAuth: true })]);
+  assert.equal(sent.split("\r\n")[0], "GET /?token=7 HTTP/1.1");
+});
+
 test("ws:// through a proxy is exposed even on loopback, unlike a direct dial", async (t) => {
   const { app, proxy, port } = await setUp(t);
   setEnvironment(t, { all_proxy: proxy });

@@ -52,7 +52,7 @@ const DEFAULTS = {
 };
 
 /** The names of the options that `Core` reads. */
-export const CORE_OPTIONS = ["auth", "tls", "proxy", "limits", ...Object.keys(DEFAULTS)];
+export const CORE_OPTIONS = ["auth", "exposeAuth", "tls", "proxy", "limits", ...Object.keys(DEFAULTS)];
 
 export class Core {
   /** @type {Map<string, Link>} */
@@ -85,7 +85,7 @@ export class Core {
    * @param {import("../../nacp.js").Options} options
    * @param {(core: Core) => { handlers: Handlers, router: Router, Link: new (core: Core, app: string) => Link }} createParts
    */
-  constructor(app, { auth, tls, proxy, limits, ...times }, createParts) {
+  constructor(app, { auth, exposeAuth, tls, proxy, limits, ...times }, createParts) {
     // It is long, since whoever guesses the id of an offline app can end its link, or receive its requests.
     this.app = app ?? `js-${this.random(12)}`;
     /** Whether no later process will have this id (specification, rule 20.2.5). */
@@ -100,6 +100,7 @@ export class Core {
     this.router = router;
     this.#Link = Link;
     this.auth = auth;
+    this.exposesAuth = exposeAuth === true;
     if (tls) checkFields("TLS option", { ...tls }, ["ca", "cert", "key"]);
     this.tls = tls;
     this.httpProxy = checkProxy(proxy);

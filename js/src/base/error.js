@@ -21,7 +21,7 @@ const MEANING = {
   "user-changed": "the user has changed since the request was made, so it is not sent again; it may have run as its own user",
   "version-mismatch": "the peer uses an incompatible protocol version",
   detached: "this handle no longer follows its job",
-  exposed: "refusing to send a credential in plain text: use wss://, tls:// or a loopback address",
+  exposed: "refusing to send a credential in plain text: use wss://, tls:// or a loopback address, or set `exposeAuth`",
   forbidden: "this app does not have permission for the request",
   malformed: "the peer rejected the message as malformed: keys and headers must be strings, and headers at most 8 KiB",
   superseded: "the hub has withdrawn this attempt",

@@ -13,7 +13,7 @@ import { checkAddress, checkHeadersOption } from "../transport/sockets.js";
 /** @typedef {import("../../client.js").Connection} Declared */
 
 const TIMES = ["grace", "ackTimeout", "heartbeatInterval", "connectTimeout", "responseTimeout", "maxReconnectDelay"];
-const OPTIONS = ["auth", "httpHeaders", "singleton", "onwarning", "limits", ...TIMES];
+const OPTIONS = ["auth", "exposeAuth", "httpHeaders", "singleton", "onwarning", "limits", ...TIMES];
 
 /** @type {Map<string, Connection>} The connections with the option `singleton`, by address. */
 const singletons = new Map();

@@ -13,7 +13,7 @@ import { parsePeer } from "../wire/validation.js";
 /** The refusals that end reconnecting, if they concern the dialled app itself (specification, rule 4.1.7). */
 const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway"]);
 /** Reasons that point to a mistake in the configuration: `connect` fails at once, and a reconnect warns. */
-const MISCONFIGURED = new Set([...FINAL, "expect-mismatch", "malformed", "no-route", "terminated"]);
+const MISCONFIGURED = new Set([...FINAL, "expect-mismatch", "exposed", "malformed", "no-route", "terminated"]);
 /** The part of `stepTimeout` that an address gets if another remains to be tried. */
 const FALLBACK_SHARE = 2 / 5;
 /** Milliseconds before a lost app is dialled again: at most this, doubling up to `maxReconnectDelay`. */
@@ -67,6 +67,7 @@ const IMPATIENT_WAIT = 1000;
  * What `Dialler` needs of its app, beyond what other modules do.
  * @typedef {object} Host
  * @property {unknown} auth
+ * @property {boolean} exposesAuth
  * @property {{ hasWork: boolean }} handlers
  * @property {import("../transport/address.js").HttpProxy | "env"} [httpProxy]
  * @property {{ ackTimeout: number, connectTimeout: number, maxReconnectDelay: number }} options
@@ -131,7 +132,8 @@ export class Dialler {
     const { app: named, addresses } = parseTarget(target);
     if (forever) addresses.forEach(checkAddress);
     const headers = checkHeadersOption(httpHeaders);
-    if (headers) this.#checkPrivate(addresses.filter((address) => address.startsWith("ws://")));
+    // A query often has a token.
+    this.#checkPrivate(addresses.filter((address) => address.startsWith("ws://") && (headers || address.includes("?"))));
     // Whoever answers at an address alone has only said who it is.
     const auth = named === undefined ? undefined : this.#napp.auth;
     if (auth !== undefined) this.#checkPrivate(addresses);
@@ -235,9 +237,10 @@ export class Dialler {
 
   /** @param {string[]} addresses Where a credential is to be sent. */
   #checkPrivate(addresses) {
+    if (this.#napp.exposesAuth) return;
     // With `env`, a loopback address is dialled directly.
     if (typeof this.#napp.httpProxy === "object" && addresses.some((address) => address.startsWith("ws://"))) {
-      throw new RequestError("exposed", { error: "refusing to send a credential in plain text through a proxy: use wss://" });
+      throw new RequestError("exposed", { error: "refusing to send a credential in plain text through a proxy: use wss://, or set `exposeAuth`" });
     }
     if (!addresses.every(isPrivate)) throw new RequestError("exposed");
   }

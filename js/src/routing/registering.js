@@ -120,7 +120,7 @@ export function register(napp, { address, credentials, to, payload, share, sent,
       opening.abort("obsolete");
       fail("session-lost");
     });
-    const security = { tls: napp.tls, app: to, failed: napp.failedEndpoints, timeout, proxy: napp.httpProxy, onnote: (text) => (note = text) };
+    const security = { tls: napp.tls, app: to, failed: napp.failedEndpoints, timeout, proxy: napp.httpProxy, exposesAuth: napp.exposesAuth, onnote: (text) => (note = text) };
     const greet = (opened, auth) => {
       // It may have taken too long.
       if (isOver) return opened.close();

@@ -54,6 +54,9 @@ function fromWs(name) {
 
 /** Returns a WebSocket that is connecting, with its channel's `demote` and `reader`. `onrejected` is called if the server fails the handshake. */
 export function dialWeb(address, signal, security, { proxy, onrejected }) {
+  if (proxy?.credentials() && !security.exposesAuth && !isLocal(isIP(proxy.host) === 6 ? `[${proxy.host}]` : proxy.host)) {
+    throw new RequestError("exposed", { error: "refusing to send the proxy's password to another machine in plain text: set `exposeAuth`" });
+  }
   // Node writes one byte for each character of a header.
   const headers = Object.entries(security.headers ?? {}).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]);
   const connector = new Connector(signal, security);

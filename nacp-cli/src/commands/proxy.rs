@@ -66,6 +66,10 @@ pub(crate) struct ProxyArgs {
     /// Limit each direction to BYTES per second
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) slow: Option<u32>,
+
+    /// Listen beyond loopback, although the target takes every client for this machine
+    #[arg(long, hide_short_help = true)]
+    pub(crate) everybody: bool,
 }
 
 #[derive(Serialize)]
@@ -102,6 +106,14 @@ pub(crate) async fn run(
     let local = listener
         .local_addr()
         .map_err(|error| Failure::local("listen", error.to_string()))?;
+    if !args.everybody && !local.ip().to_canonical().is_loopback() {
+        let message = format!(
+            "refusing to listen on `{local}`, since the target would take every client for this machine"
+        );
+        return Err(Failure::usage(message)
+            .hint("bind to loopback, or admit any client with --everybody")
+            .into());
+    }
     output.human(Address::from(local))?;
     let listening = Record::Listening {
         address: Address::from(local).to_string(),

@@ -213,6 +213,13 @@ fn no_tool_listens_beyond_loopback_without_certificates_or_everybody() {
 }
 
 #[test]
+fn the_proxy_listens_beyond_loopback_only_for_everybody() {
+    let run = run(&["proxy", "0.0.0.0:0", "127.0.0.1:1"]);
+    let hint = "hint: bind to loopback, or admit any client with --everybody\n";
+    assert!(run.code == 2 && run.stderr.ends_with(hint), "{run:?}");
+}
+
+#[test]
 fn clients_are_one_local_user_unless_serve_admits_everybody() {
     for (flags, listed) in [(&[][..], true), (&["--everybody"], false)] {
         let served = Served::start_with(&[&["127.0.0.1:0"], flags].concat());

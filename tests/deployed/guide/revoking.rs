@@ -1,4 +1,4 @@
-//! `users.md`: what `revise_policy` does while the session store is down, and what becomes of a revoked user's jobs.
+//! `credentials.md`: what `revise_policy` does while the session store is down, and what becomes of a revoked user's jobs.
 
 use std::future::ready;
 use std::panic::resume_unwind;
