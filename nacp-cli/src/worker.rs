@@ -141,11 +141,13 @@ fn trust_hubs(builder: Builder, hubs: Vec<AppId>) -> Builder {
     if hubs.is_empty() {
         return builder;
     }
-    builder.rights(move |app: &AppId, wish: Wish<'_>| match wish {
-        Wish::BuiltIn("NApp.attempt") => app
-            .lookup(|name| hubs.contains(name).then_some(()))
-            .is_some(),
-        _ => matches!(wish, Wish::Call(_) | Wish::Run(_) | Wish::Hear(_)),
+    builder.rights(move |app: &AppId, wish: Wish<'_>| {
+        if let Wish::BuiltIn("NApp.attempt") = wish {
+            return app
+                .lookup(|name| hubs.contains(name).then_some(()))
+                .is_some();
+        }
+        matches!(wish, Wish::Call(_) | Wish::Run(_) | Wish::Hear(_))
     })
 }
 

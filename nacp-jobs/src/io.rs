@@ -351,10 +351,10 @@ impl Io {
 
     /// Returns whether an app must not read the text of an internal error.
     pub(crate) fn is_outsider(&self, app: &AppId) -> bool {
-        let user = self.node.user_of(app);
-        user.map_or(app != self.node.app_id(), |user| {
-            self.node.is_outsider(user)
-        })
+        match self.node.user_of(app) {
+            Some(user) => self.node.is_outsider(user),
+            None => app != self.node.app_id(),
+        }
     }
 
     pub(crate) fn is_online(&self, app: &AppId) -> bool {

@@ -123,7 +123,7 @@ async fn a_keyed_request_starts_its_job_although_its_app_terminates_at_once(setu
             ann.introduce("server").await.unwrap();
         }
         let job = ann.run("server", "export", &()).key("may").await.unwrap();
-        let _job = Some(job).filter(|_| !is_dropped);
+        let _job = (!is_dropped).then_some(job);
         ann.terminate().await;
         settle().await;
         let jobs = served.server.jobs("server").await.unwrap();

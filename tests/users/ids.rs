@@ -14,8 +14,10 @@ in_each_setup!(shared_jobs_make_a_prefix_one_owner: secrets Secrets, gateway_wit
 /// Returns an app whose ability `ring` records its argument as a post.
 fn phone(site: &Site, name: &str, user: &str) -> Builder {
     let posts = Arc::clone(&site.posts);
-    let ring =
-        move |_: AbilityContext, text: String| ready(Out::Ok(posts.lock().unwrap().push(text)));
+    let ring = move |_: AbilityContext, text: String| {
+        posts.lock().unwrap().push(text);
+        ready(Out::Ok(()))
+    };
     site.app(name).auth(user).ability("ring", ring)
 }
 

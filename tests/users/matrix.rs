@@ -216,7 +216,7 @@ async fn a_second_user_neither_sees_nor_disturbs_any_request(setup: Setup) {
     let call = tokio::spawn(ann.request::<bool>("server", "wait", &()).into_future());
     // Only this policy reads the credential of an HTTP request.
     let has_http = matches!(setup, Setup::Principals | Setup::PolicyBehindGateway);
-    let web = Some(&served.server).filter(|_| has_http && cfg!(feature = "http"));
+    let web = (has_http && cfg!(feature = "http")).then_some(&served.server);
     #[cfg(feature = "http")]
     let posted = futures_util::future::OptionFuture::from(web.map(over_http::Posted::start)).await;
     let posts = usize::from(web.is_some());

@@ -13,7 +13,10 @@ in_each_setup!(a_client_cannot_supply_a_checkpoint);
 /// Adds the ability `charge` and the job `ship`, which record their arguments as posts.
 fn posing(site: &Site) -> Builder {
     let record = |posts: Arc<Mutex<Vec<String>>>| {
-        move |argument| ready(Out::Ok(posts.lock().unwrap().push(argument)))
+        move |argument| {
+            posts.lock().unwrap().push(argument);
+            ready(Out::Ok(()))
+        }
     };
     let (charge, ship) = (record(site.posts.clone()), record(site.posts.clone()));
     site.app("bob/1")

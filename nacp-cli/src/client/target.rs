@@ -185,7 +185,9 @@ impl Target {
     pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::connection::Target {
         let address = |place: &Place| match place {
             Place::Tcp(address) if self.allows_plain => format!("tcp://{address}"),
-            _ => nacp::connection::Target::from(place).address().to_owned(),
+            Place::Tcp(_) | Place::Tls(_) | Place::Web(_) | Place::Unix(_) => {
+                nacp::connection::Target::from(place).address().to_owned()
+            }
         };
         let mut target = nacp::connection::Target::at(address(&self.address));
         for place in &self.fallbacks {

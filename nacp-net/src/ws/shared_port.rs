@@ -65,7 +65,8 @@ impl SharedPort {
         let is_old = request.version() < Version::HTTP_11;
         Ok(Upgrade {
             proof,
-            elsewhere: Elsewhere::by_headers(&headers).or(is_old.then_some(Elsewhere::Forwarded)),
+            elsewhere: Elsewhere::by_headers(&headers)
+                .or_else(|| is_old.then_some(Elsewhere::Forwarded)),
             headers,
             remote: None,
             options: self.options.clone(),

@@ -335,7 +335,10 @@ impl Queue {
             let is_reused = keeps_open && segment.is_open() && segment.used() < MAX_REUSED;
             let stays = segment.live().records > 0 || is_reused || segment.unread_end().is_some();
             let step = match stays {
-                true => segment.save(volume.disk()).and(segment.save_owner(volume)),
+                true => {
+                    let saved = (segment.save(volume.disk()), segment.save_owner(volume));
+                    saved.0.and(saved.1)
+                }
                 false => segment.delete(volume),
             };
             stays | step.map_err(|error| result = Err(error)).is_err()

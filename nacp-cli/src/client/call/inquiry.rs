@@ -52,7 +52,7 @@ impl Inquiry {
         let page = session.node.job_history(hub, &query);
         let page = session.answer("call", deadline, page).await;
         self.is_futile |= page.as_ref().is_err_and(|it| it.exit == Exit::SaidNo);
-        // With private keys, several jobs can match.
+        // For an operator, the jobs of several users can match.
         let [job] = page.ok()?.jobs.try_into().ok()?;
         Some(job)
     }
