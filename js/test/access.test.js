@@ -90,7 +90,8 @@ test("20.1.2: another user of an app id gets a new link, and nothing that was me
 
 test("20.1.7: a principal's app is sent requests only under an id that no other user can take", async (t) => {
   const { app, as } = await bank(t, { admit: (id) => ({ principal: "ann", isIdVerified: id === "checked" }) });
-  const ids = { "anns-phone": false, checked: true, ann: true, "ann/phone": true, "anna/phone": false, "tab-0123456789ab": true, "tab-0123456789a": false };
+  const ids = { "anns-phone": false, checked: true, ann: true, "ann/phone": true, "anna/phone": false, "ann/bob/phone": false,
+    "tab-0123456789ab": true, "tab-0123456789a": false };
   for (const [id, isAddressable] of [...Object.entries(ids), [undefined, true]]) {
     const { caller } = await as(id, "", { abilities: { ping: () => "pong" }, jobs: { work: () => "done" } });
     const link = app.links.get(caller);

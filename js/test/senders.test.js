@@ -77,7 +77,7 @@ test("20.1.4: the local apps of a distant gateway are verified, and share their 
   const results = [];
   for (const app of ["peer", "other"]) {
     wire.name = app;
-    name({ role: "local", name: app, isAddressable: true });
+    name({ role: "local", name: app, owner: "gateway", isAddressable: true });
     await introduce();
     results.push(await ask("count", {}, { kind: "event", key: "k" }), await ask("whoami"));
   }

@@ -34,8 +34,8 @@ pub(crate) const DRAIN_CHECK: Duration = Duration::from_secs(1);
 /// A heartbeat's response is not replayed after a disconnect, so the call would otherwise stay open as long as its link.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The most names whose denied offers are logged. Any app can declare any.
-const MAX_DENIED: usize = 64;
+/// The most denied offers that are logged. Any app can declare any name.
+const MAX_DENIED: usize = 256;
 
 /// Returns the instant `delay` after `start`.
 pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
@@ -157,7 +157,7 @@ pub(crate) struct Io {
     /// Set at a hub.
     loopback: Option<Box<Loopback>>,
     last_id: u64,
-    denied_offers: BTreeSet<Text>,
+    denied_offers: BTreeSet<(AppId, Text)>,
 }
 
 impl Io {
@@ -337,14 +337,14 @@ impl Io {
         self.respond_awaited(request, answer, None);
     }
 
-    /// Returns whether an app may be given work that it declares, and logs the first refusal for each name.
+    /// Returns whether an app may be given work that it declares, and logs the first refusal for each name and kind of app.
     pub(crate) fn may_offer(&mut self, app: &AppId, name: &Text) -> bool {
         let is_allowed = self.node.may_offer(app, name);
-        if !is_allowed
-            && self.denied_offers.len() < MAX_DENIED
-            && self.denied_offers.insert(name.clone())
-        {
-            tracing::warn!(%app, name = name.as_str(), "this app gets no load-balanced work for a name that it declares: if it is a worker that should, add `offer = [{:?}]` under [apps.{:?}] in a configuration file, or grant it `Allowed::offer`", name.as_str(), app.kind().as_ref().unwrap_or(app).as_str());
+        if !is_allowed && self.denied_offers.len() < MAX_DENIED {
+            let kind = app.kind().unwrap_or_else(|| app.clone());
+            if self.denied_offers.insert((kind.clone(), name.clone())) {
+                tracing::warn!(%app, name = name.as_str(), "this app gets no load-balanced work for a name that it declares: if it is a worker that should, grant it `Allowed::offer`, or add `offer = [{:?}]` under [apps.{:?}] in a configuration file", name.as_str(), kind.as_str());
+            }
         }
         is_allowed
     }

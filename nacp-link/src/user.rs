@@ -122,8 +122,8 @@ impl User {
     ) -> Result<Self, AppIdError> {
         let id = app.as_str();
         let digits = id.bytes().rev().take_while(u8::is_ascii_hexdigit).count();
-        let is_under_name = (id.strip_prefix(principal))
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        // Only directly, so that `org` has no claim to the ids of `org/ann`.
+        let is_under_name = id.rsplit_once('/').map_or(id, |(parent, _)| parent) == principal;
         Ok(Self {
             is_addressable: is_id_verified || is_under_name || digits >= RANDOM_DIGITS,
             is_id_verified,
@@ -175,6 +175,7 @@ mod tests {
             ("ann", false, true),
             ("ann/phone", false, true),
             ("anna/phone", false, false),
+            ("ann/bob/phone", false, false),
             ("tab-0123456789ab", false, true),
             ("tab-0123456789a", false, false),
         ] {

@@ -21,7 +21,7 @@ use tracing::{Instrument as _, Span};
 /// | `otel.kind` | `server` |
 /// | `nacp.kind` | `call`, `job`, `stream` or `watch` |
 /// | `nacp.caller` | the caller's app id |
-/// | `enduser.id` | the user, if the app isolates its users |
+/// | `enduser.id` | the user, if it is verified |
 /// | `rpc.response.status_code` | at the end: `ok`, the kind or else the reason of the error, or `cancelled` if the future is dropped |
 /// | `error.type`, `otel.status_code` | for an error: the same code, and `error` |
 ///

@@ -47,7 +47,7 @@ export function admittedUser(app, verdict) {
   if (principal === undefined || principal === null || principal === "") return undefined;
   const maxBytes = PROTOCOL.maxNameBytes - PRINCIPAL.length;
   if (!fits(principal, maxBytes)) throw new TypeError(`a principal must be a string of at most ${maxBytes} bytes`);
-  const isAddressable = isIdVerified === true || `${app}/`.startsWith(`${principal}/`) || /[\da-f]{12}$/i.test(app);
+  const isAddressable = isIdVerified === true || app.replace(/\/[^/]*$/, "") === principal || /[\da-f]{12}$/i.test(app);
   return { role: "verified", name: PRINCIPAL + principal, isAddressable, isIdVerified: isIdVerified === true };
 }
 
@@ -55,12 +55,12 @@ export function admittedUser(app, verdict) {
  * Returns the user of an app behind a gateway, at an app without a policy.
  * @param {string} app
  * @param {User | undefined} sender The user that the gateway has named.
- * @param {{ app: string, user?: User }} gateway
+ * @param {{ user?: User }} gateway
  * @returns {User}
  */
 export function relayedUser(app, sender, gateway) {
-  if (sender?.role !== "local" || gateway.user?.role === "local") return sender ?? userOfApp("stranger", app);
-  return { ...userOfApp("verified", app), owner: gateway.app };
+  if (sender?.role !== "local") return sender ?? userOfApp("stranger", app);
+  return gateway.user?.role === "local" ? { ...sender, owner: undefined } : { ...sender, ...userOfApp("verified", app) };
 }
 
 /** @param {User | undefined} user */

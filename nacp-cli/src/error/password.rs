@@ -57,17 +57,24 @@ pub(crate) fn mask(message: &str, value: &str) -> String {
     if !may_have_password(value) {
         return message.to_owned();
     }
-    let forms = [format!("{value:?}"), escaped(value), value.to_owned()];
+    let mut forms = vec![format!("{value:?}"), escaped(value), value.to_owned()];
+    // An error may also quote the part that is wrong.
+    forms.extend(credentials_of(value).map(|it| format!("{it}@")));
     let replace = |message: String, form: &String| message.replace(form, MASK);
     forms.iter().fold(message.to_owned(), replace)
 }
 
+/// Returns `user:password`, if the text is a URL with both.
+fn credentials_of(text: &str) -> Option<&str> {
+    let (credentials, _) = text.split_once(":/")?.1.rsplit_once('@')?;
+    credentials
+        .contains(':')
+        .then(|| credentials.trim_start_matches('/'))
+}
+
 /// Returns whether the text is a URL with credentials, or has a password among its `key=value` pairs.
 fn may_have_password(text: &str) -> bool {
-    let has_credentials = text
-        .split_once(":/")
-        .and_then(|(_, rest)| rest.rsplit_once('@'))
-        .is_some_and(|(credentials, _)| credentials.contains(':'));
+    let has_credentials = credentials_of(text).is_some();
     has_credentials
         || has_key(text, &PASSWORD_KEYS)
         || is_database_url(text) && text.contains(['?', '@'])
@@ -130,5 +137,14 @@ mod tests {
         ] {
             assert_eq!(mask(target, target), target);
         }
+    }
+
+    #[test]
+    fn credentials_are_removed_from_a_quoted_part_of_a_target() {
+        let masked = mask(
+            "`u:secret@host:1` is not valid",
+            "bank@ws://u:secret@host:1",
+        );
+        assert_eq!(masked, "`<connection string>host:1` is not valid");
     }
 }

@@ -89,6 +89,9 @@ pub(crate) fn allows_by_key(
     key: &JobKey,
     from: Option<&AppId>,
 ) -> bool {
+    if from.is_some_and(|it| it != app) && scope::is_claimed(io, app, key.scope.as_ref()) {
+        return false;
+    }
     let owner = from.map(|from| payer(key.scope.as_ref(), from));
     let may_run = || may_run(io, app, &key.name);
     let access = JobAccess::new(action, &key.name, Some(&key.key), owner.as_ref());
@@ -139,7 +142,9 @@ pub(crate) fn is_own(io: &Io, app: &AppId, scope: Option<&Text>, from: &AppId) -
             }
         })
     };
-    scope::is_reached(io, app, scope) && (scope::is_private(scope) || has_submitted())
+    let is_private =
+        || scope::is_private(scope) && (from == app || !scope::is_claimed(io, app, scope));
+    scope::is_reached(io, app, scope) && (is_private() || has_submitted())
 }
 
 /// The node has already checked [`Wish::Run`].

@@ -60,6 +60,12 @@ pub(crate) fn is_reached(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
     }
 }
 
+/// Returns whether an app reaches an earlier scope only by its id. It may be a tenant's name, so the jobs of other apps in it are not this one's.
+pub(crate) fn is_claimed(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
+    let owner = || io.node.owner_of(io.node.user_of(app)?);
+    scope.is_some_and(|it| it == app.as_str()) && owner().as_ref() != Some(app)
+}
+
 /// Returns whether all jobs of a scope belong to whoever reaches it.
 pub(crate) fn is_private(scope: Option<&Text>) -> bool {
     scope.is_some_and(|scope| ![LOCAL, STRANGERS].contains(&scope.as_str()))

@@ -25,7 +25,7 @@ struct Debt {
     debtor: Debtor,
     /// The source or the user whose account it shares.
     consumer: Option<Consumer>,
-    /// Under isolation, the usage of all its user's links, which orders the members of a group. Otherwise zero.
+    /// For a principal, the usage of all its user's links, which orders the members of a group. Otherwise zero.
     of_user: u64,
     /// The usage of the largest consumer that it is part of: itself, its source or user, or its group.
     rank: u64,

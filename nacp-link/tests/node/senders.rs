@@ -1,7 +1,7 @@
 //! A gateway names the user of each sender (specification, 20.4).
 
 use nacp_link::{Admittance, LinkState, Role, Verdict};
-use nacp_proto::{Body, MessageId, Payload, Response, Signal};
+use nacp_proto::{Body, MessageId, Payload, RequestKind, Response, Signal};
 use nacp_test_support::link::{Hand, World, app, id, payload, quiet, secs};
 use serde_json::json;
 
@@ -136,4 +136,43 @@ fn what_follows_the_notice_of_another_user_is_not_handled_on_the_previous_ones_l
         user_of(&world, "c"),
         Some((Role::Verified, "user:bob".into()))
     );
+}
+
+#[test]
+fn a_gateway_relays_nothing_of_a_session_to_the_next_holder_of_the_id() {
+    let mut world = World::with([quiet("g").is_gateway(true)]);
+    let (server, first) = (world.native(0, "s"), world.native(0, "c"));
+    let say = |world: &mut World, id, body| {
+        server.say_as(world, id, &app("s"), &app("c"), body);
+        world.run();
+    };
+    let introduce = |world: &mut World| {
+        let introduction = Body::Request {
+            kind: RequestKind::Ability,
+            target: Some("NApp.introduce".into()),
+            payload: server.info().to_introduction(),
+            options: None,
+        };
+        let id = world.fresh_id();
+        say(world, id, introduction);
+    };
+    let signals = |world: &World, hand: &Hand| {
+        let heard = hand.heard(world).into_iter();
+        heard.filter(|it| it.starts_with("signal")).count()
+    };
+    introduce(&mut world);
+    say(&mut world, MessageId::sequenced(1, 1), signal("progress"));
+    assert_eq!(signals(&world, &first), 1);
+
+    first.hang_up(&mut world);
+    let second = world.native(0, "c");
+    say(&mut world, MessageId::sequenced(1, 2), signal("result"));
+    assert_eq!(signals(&world, &second), 0);
+    introduce(&mut world);
+    say(
+        &mut world,
+        MessageId::sequenced(2, 1),
+        signal("for the second"),
+    );
+    assert_eq!(signals(&world, &second), 1);
 }

@@ -182,3 +182,15 @@ fn only_display_shows_the_queries_of_a_target() {
     assert!(debug.contains(addresses), "{debug}");
     assert!(!debug.contains("sesame"), "{debug}");
 }
+
+#[test]
+fn a_target_has_a_remote_fallback_if_one_of_several_addresses_is_not_on_loopback() {
+    for (target, expected) in [
+        ("hub@example.org:1", false),
+        ("hub@127.0.0.1:1,localhost:2", false),
+        ("hub@127.0.0.1:1,example.org:2", true),
+    ] {
+        let parsed: nacp_net::Target = target.parse().unwrap();
+        assert_eq!(parsed.has_remote_fallback(), expected, "{target}");
+    }
+}

@@ -234,10 +234,17 @@ pub(super) fn batch_infos(
         batch.is_none() && (access::may_list(io, app, name) || access::may_run(io, app, name))
     });
     // A batch that strangers share, or that has no owner, is only for those who know its name.
-    let is_own = |scope| scope::is_private(scope) && scope::is_reached(io, app, scope);
-    let newest = index.newest(names).take(MAX_SCANNED).filter(|(group, _)| {
-        is_own(group.scope.as_ref()) || access::may_list(io, app, &group.name)
-    });
+    let mut own = Vec::from_iter(scope::earlier(io, app).chain([Some(scope::of(io, app))]));
+    own.retain(|it| scope::is_private(it.as_ref()) && !scope::is_claimed(io, app, it.as_ref()));
+    let listed = Vec::from_iter(
+        ledger
+            .catalog()
+            .names()
+            .filter(|name| access::may_list(io, app, name)),
+    );
+    let newest = (index.newest(names))
+        .filter(|(group, _)| own.contains(&group.scope) || listed.contains(&&group.name))
+        .take(MAX_SCANNED);
     let (mut infos, mut positions) = (Vec::<BatchInfo>::new(), BTreeMap::new());
     for (group, members) in named.chain(newest) {
         let position = *positions

@@ -82,7 +82,9 @@ impl Hub {
         if failure.is_unavailable || is_refusal {
             self.placement
                 .handle_refusal(&self.ledger, id, app, &answer);
-            let reason = error_text(&answer).unwrap_or_default();
+            // The job's owner reads the reason, and the worker has logged the text.
+            let withheld = failure.error_id.as_deref().map(failure::withheld);
+            let reason = withheld.or_else(|| error_text(&answer)).unwrap_or_default();
             self.hand_over(io, id, &reason);
         } else if is_join && !has_run {
             self.placement.weigh_suspects(&self.ledger, app);

@@ -87,16 +87,22 @@ impl Network {
         }
     }
 
-    /// Removes the scopes from the store, where 0.2.7 had none, and authenticates from the next restart.
-    pub(super) fn upgrade(&mut self) {
+    /// Gives all stored jobs a scope of 0.2.7, and authenticates from the next restart.
+    pub(super) fn upgrade(&mut self, scope: Option<&str>) {
         self.is_upgraded = true;
         let unscoped = std::mem::take(&mut self.store)
             .into_iter()
             .map(|(mut key, mut value)| {
                 if !self.is_hub {
                     key.truncate(key.iter().position(|it| *it == SCOPE).unwrap_or(key.len()));
+                    key.extend(
+                        scope
+                            .iter()
+                            .flat_map(|it| [SCOPE].into_iter().chain(it.bytes())),
+                    );
                 } else if let Ok(Value::Map(mut fields)) = ciborium::from_reader(&value[..]) {
                     fields.retain(|(name, _)| name.as_text() != Some("scope"));
+                    fields.extend(scope.map(|it| ("scope".into(), it.into())));
                     value = Payload::new(&Value::Map(fields))
                         .unwrap()
                         .as_cbor()

@@ -63,7 +63,11 @@ impl Inbound {
         pattern: &Text,
         out: &mut Out,
     ) -> Result<Payload, Reason> {
-        self.check_subscribe(cx, pattern)?;
+        self.check_subscribe(cx, pattern).inspect_err(|reason| {
+            if *reason == Reason::Forbidden && out.may_warn() {
+                tracing::warn!(app = %cx.app, pattern = pattern.as_str(), "refusing a subscription: to allow it, grant `Allowed::hear`, or add `watch = [\"*\"]` in a configuration file");
+            }
+        })?;
         // A duplicate whose id has left the deduplication window changes nothing.
         if !self.subscriptions.contains_key(id) {
             let subscription = Subscription {

@@ -1,6 +1,6 @@
 //! Sender notices: a gateway tells an app which user it has admitted (specification, 20.4).
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use nacp_proto::{AppId, Body, Decoded, Lane, Payload, Text};
 
 use super::relay::establishes_route;
@@ -14,28 +14,32 @@ pub(super) const SENDER: &str = "NApp.sender";
 /// One entry is allowed for so many bytes of `memory_max`.
 const MEMORY_PER_ENTRY: u64 = 4 << 10;
 
-/// As which user each connection knows each sender. Forgetting an entry only costs another notice.
+/// As which user each connection has met each sender.
 #[derive(Debug)]
 pub(crate) struct Senders {
-    told: HashMap<(PeerId, AppId), User>,
+    met: HashMap<(PeerId, AppId), User>,
+    /// The connections whose entries were discarded at the capacity. They count as having met everybody.
+    forgotten: HashSet<PeerId>,
     capacity: usize,
 }
 
 impl Senders {
     pub(crate) fn new(memory_max: u64) -> Self {
         Self {
-            told: HashMap::new(),
+            met: HashMap::new(),
+            forgotten: HashSet::new(),
             capacity: (memory_max / MEMORY_PER_ENTRY)
                 .try_into()
                 .unwrap_or(usize::MAX),
         }
     }
 
-    fn insert(&mut self, pair: (PeerId, AppId), user: User) {
-        if self.told.len() >= self.capacity {
-            self.told.clear();
+    fn insert(&mut self, pair: (PeerId, AppId), user: User, is_open: impl Fn(PeerId) -> bool) {
+        if self.met.len() >= self.capacity {
+            (self.forgotten).extend(self.met.drain().map(|((peer, _), _)| peer));
+            self.forgotten.retain(|peer| is_open(*peer));
         }
-        self.told.insert(pair, user);
+        self.met.insert(pair, user);
     }
 }
 
@@ -48,13 +52,19 @@ impl Node {
         share: (LinkKey, u64),
     ) -> bool {
         let info = self.link_at(route).and_then(|link| link.session().info());
-        if !info.is_some_and(|info| info.reads_senders) {
-            return true;
-        }
+        let reads_senders = info.is_some_and(|info| info.reads_senders);
         let (from, to) = (decoded.envelope().from, decoded.envelope().to);
+        let pair = (route, from.clone());
+        let met = self.senders.met.get(&pair);
+        let is_in_session =
+            decoded.envelope().id.sequence().is_some() && !establishes_route(decoded);
+        // It was sent to the previous holder of the id, which may have been another user (20.4.6).
+        if is_in_session && met.is_none() && !self.senders.forgotten.contains(&route) {
+            return false;
+        }
         let Some((user, is_native)) = self.sender_of(from, share.0) else {
             // Its last messages may follow the news that it has left, but nothing may begin without its user.
-            return decoded.envelope().id.sequence().is_some() && !establishes_route(decoded);
+            return is_in_session || !reads_senders;
         };
         let stranger;
         let user = match user {
@@ -64,12 +74,12 @@ impl Node {
                 &stranger
             }
         };
-        let pair = (route, from.clone());
-        if is_native && !establishes_route(decoded) && self.senders.told.get(&pair) == Some(user) {
+        if met == Some(user) && (!reads_senders || (is_native && !establishes_route(decoded))) {
             return true;
         }
         let (user, named) = (user.clone(), self.with_owner(user));
-        if self.peers.get(route).and_then(|peer| peer.sender(from)) != Some(&named) {
+        if reads_senders && self.peers.get(route).and_then(|peer| peer.sender(from)) != Some(&named)
+        {
             let notice = Notice {
                 app: from.clone(),
                 user: named,
@@ -78,7 +88,7 @@ impl Node {
                 return false;
             }
         }
-        self.senders.insert(pair, user);
+        (self.senders).insert(pair, user, |peer| self.peers.get(peer).is_some());
         true
     }
 
@@ -93,8 +103,13 @@ impl Node {
 
     /// Returns a user as other nodes must see it, which do not have this one's rights.
     pub(super) fn with_owner(&self, user: &User) -> User {
+        let owner = match user.role {
+            // Another gateway of the fabric may deliver the message.
+            Role::Local => Some(self.app_id().clone()),
+            Role::Verified | Role::Stranger => self.owner_of(user).filter(|it| *it != user.name),
+        };
         User {
-            owner: self.owner_of(user).filter(|owner| *owner != user.name),
+            owner,
             ..user.clone()
         }
     }

@@ -95,8 +95,13 @@ impl Node {
         let is_near = gateway.user().is_some_and(|it| it.role == Role::Local);
         let user = match sender.as_deref() {
             Some(user) if user.role == Role::Local && !is_near => User {
-                owner: Some(gateway.app().clone()),
+                owner: user.owner.clone(),
+                is_web: user.is_web,
                 ..User::of_app(Role::Verified, UserId::of_app(app)?.as_app_id())
+            },
+            Some(user) if user.role == Role::Local => User {
+                owner: None,
+                ..user.clone()
             },
             Some(user) => user.clone(),
             None => User::of_app(Role::Stranger, app),
@@ -213,6 +218,7 @@ fn admitted_user(app: &AppId, terms: &Terms) -> Result<User, &'static str> {
     };
     Ok(User {
         owner: terms.owner.clone(),
+        is_web: terms.sender.as_deref().is_some_and(|it| it.is_web),
         ..user
     })
 }
