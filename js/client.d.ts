@@ -48,8 +48,8 @@ export type Caller = Pick<Link, "request" | "run" | "stream" | "watch">;
  * A session with a server, which survives reconnects. Requests ask for the readable form, and send values as `JSON.stringify` would,
  * except that bytes, a `bigint`, a `Map`, a `Set` and non-finite numbers are kept.
  *
- * A call, a stream or a job without a key runs at most once. If it was transmitted, and the next connection leads to another process or
- * to a server that has forgotten the session, it fails with `session-lost` or `peer-gone`, and `RequestError.mayHaveRun` is set.
+ * A request runs at most once, unless it is `idempotent`. If it has no key and was transmitted, and the next connection leads to another
+ * process or to a server that has forgotten the session, it fails with `session-lost` or `peer-gone`, and `RequestError.mayHaveRun` is set.
  *
  * Once a draining server has refused or interrupted a request, and no other awaits its response, the connection dials again to find the
  * successor. Refused requests wait meanwhile, and keep their order.
@@ -123,10 +123,16 @@ export type DuplexMethod<Arguments, Input, Output, Result, Error = never> =
 
 export type WatchMethod<Arguments, Value, Error = never> = ((...call: Plain<Arguments, WatchOptions>) => Watch<Value>) & WithError<Error>;
 
+/** What a service declares about a call or a job. */
+export interface MethodTraits {
+  /** The default of the request's option `idempotent`. */
+  idempotent?: boolean;
+}
+
 // These create the methods of a generated client, whose interface supplies the types. Nothing is validated at run time.
 
-export function callMethod<Method extends AnyMethod<Promise<any>> = CallMethod<any, any, any>>(caller: Caller, name: string): Method;
-export function jobMethod<Method extends AnyMethod<Job> = JobMethod<any, any, any, any>>(caller: Caller, name: string): Method;
+export function callMethod<Method extends AnyMethod<Promise<any>> = CallMethod<any, any, any>>(caller: Caller, name: string, traits?: MethodTraits): Method;
+export function jobMethod<Method extends AnyMethod<Job> = JobMethod<any, any, any, any>>(caller: Caller, name: string, traits?: MethodTraits): Method;
 export function uploadMethod<Method extends AnyMethod<Promise<any>> = UploadMethod<any, any, any, any>>(caller: Caller, name: string): Method;
 export function downloadMethod<Method extends AnyMethod<StreamJob> = DownloadMethod<any, any, any>>(caller: Caller, name: string): Method;
 export function duplexMethod<Method extends AnyMethod<StreamJob> = DuplexMethod<any, any, any, any, any>>(caller: Caller, name: string): Method;

@@ -228,13 +228,16 @@ export interface Limits {
   memoryMax?: number;
   /** Bytes in one incoming message; 1 GiB by default, and half of `memoryMax` at most. */
   maxMessageBytes?: number;
-  /** Bytes in a peer's declaration; 64 KiB by default. */
+  /**
+   * Bytes in a peer's declaration; 64 KiB by default. Beyond 64 KiB, this app leaves its own descriptions to `Link.introduce`. Adding a
+   * handler throws a `RangeError` if the names alone would exceed both sizes.
+   */
   maxDeclBytes?: number;
   /** Bytes in a subscription pattern; 1024 by default. */
   maxPatternBytes?: number;
   /** Subscriptions of one peer; 4096 by default. */
   maxSubscriptions?: number;
-  /** Requests of one peer without an acknowledged response; 16 384 by default. */
+  /** Requests of one peer without an acknowledged response, and its user's handlers that have outlived theirs; 16 384 by default. */
   maxRequests?: number;
   /** Accepted connections that have not registered; 256 by default. */
   maxUnregisteredPeers?: number;
@@ -244,7 +247,7 @@ export interface Limits {
   maxJobs?: number;
   /** Unfinished keyed jobs that one caller has started; 16 384 by default. */
   maxJobsPerCaller?: number;
-  /** Retained outcomes of keyed jobs; 65 536 by default. */
+  /** Retained outcomes of keyed jobs; 65 536 by default. An evicted success leaves its key, and a repeat fails with the kind `expired`. */
   maxResults?: number;
   /** Encoded bytes of those outcomes; 256 MiB by default. A single outcome may exceed it. */
   maxResultBytes?: number;
@@ -258,8 +261,10 @@ export interface Warning {
   name: string;
   /**
    * For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`.
-   * `result-discarded` means that this worker has closed or lost its hub before that received an outcome. Without `onwarning`, that,
-   * `not-accepted`, `watch-failed` (under `keepTrying`) and a `failed` with an `errorId` are written to the console.
+   * `result-discarded` means that this worker has closed or lost its hub before that received an outcome, `undelivered` that a peer may have
+   * missed the last events before a `close` or `disconnect`, and `key-forgotten` that the key of an evicted success can run again.
+   * Without `onwarning`, those, `not-accepted`, `watch-failed` (under `keepTrying`) and a `failed` with an `errorId` are written to the
+   * console. `result-evicted` and `key-forgotten` are written each time their number has doubled.
    */
   reason: string;
   /** The peer concerned. */
@@ -304,7 +309,10 @@ export interface JoinOptions {
 }
 
 export interface Timeout {
-  /** How long to wait for the response. By default a request waits until the link is dropped. */
+  /**
+   * How long to wait for the response. By default a request waits until the link is dropped. A job without a key that still waits for a
+   * worker's slot by then does not start.
+   */
   timeout?: number;
   /**
    * Ends the request at once, also while the link is offline. It then rejects with `signal.reason`, as does the loop over a stream. A
@@ -324,6 +332,11 @@ export interface CallOptions extends RequestOptions {
    * handler's `givenUp` fires, unless the peer is a TypeScript (NASDK) app.
    */
   signal?: AbortSignal;
+  /**
+   * Declares that running twice is harmless. If no ACK has arrived, the request is then also replayed to a peer that has restarted, or to
+   * another replica. Without this, one that may have started fails with `session-lost` and `mayHaveRun` instead.
+   */
+  idempotent?: boolean;
 }
 
 /**
@@ -354,8 +367,8 @@ export interface SchedulingOptions {
   afterAny?: string;
 }
 
-export interface RunOptions extends RequestOptions, JoinOptions, SchedulingOptions {
-  /** An idempotency key of at most 256 bytes. */
+export interface RunOptions extends RequestOptions, JoinOptions, SchedulingOptions, Pick<CallOptions, "idempotent"> {
+  /** An idempotency key of 1 to 256 bytes. */
   key?: string;
 }
 
@@ -364,7 +377,7 @@ export interface EnqueueOptions extends RequestOptions, SchedulingOptions {
 }
 
 /** Both options apply to each request of a call that makes several. What the hub has already received still takes effect. */
-export type HubOptions = Omit<CallOptions, "headers">;
+export type HubOptions = Omit<CallOptions, "headers" | "idempotent">;
 
 /** A job for `Link.add`. */
 export interface BatchJob<A = unknown> {
@@ -388,7 +401,7 @@ export interface AddCounts {
   created: number;
   /** Jobs that the hub already had, in any stage. */
   existing: number;
-  /** The keys that were in use with another argument. Those jobs were not submitted. */
+  /** The keys that were in use with another argument, or by an evicted success. Those jobs were not submitted. */
   conflicts: string[];
 }
 
@@ -420,10 +433,17 @@ export interface FilterNotes {
 
 export interface SelectCounts extends FilterNotes {
   applied: number;
-  /** Jobs that are already aborted, are about to succeed, wait for a batch, or lack the argument or the name for a retry. */
+  /** Jobs that are already aborted, are about to succeed, wait for a batch, are `shared`, or lack the argument or the name for a retry. */
   skipped: number;
   /** Jobs that this app may see, but not change. */
   denied: number;
+  /** The skipped jobs that have left the filter's batch instead of being deleted or aborted, because another batch has them too. Absent if 0. */
+  shared?: number;
+  /**
+   * After a dry run: applies the action to the jobs that were counted, and to no other. One that no longer matches counts as skipped.
+   * Rejects if the hub has restarted since. It is not enumerable, and is absent if the hub does not list the jobs that it counts.
+   */
+  confirm?: (options?: Pick<SelectOptions, keyof HubOptions | "onprogress">) => Promise<SelectCounts>;
 }
 
 /** What `admit` returns. `false` refuses the app, and so does a `principal` that is missing or empty. */
@@ -498,6 +518,11 @@ export interface Options<Api = unknown> {
    * from loopback always may connect.
    */
   origins?: string[];
+  /**
+   * Replays every unacknowledged call and job to a peer that has restarted, as NACP's original rules and Rust's `OverflowPolicy::Strict`
+   * do. One that ran before the crash then runs twice. By default that needs a key or the option `idempotent`.
+   */
+  strictReplay?: boolean;
   /** How long an offline link is kept; 120 000 by default. */
   grace?: number;
   /**
@@ -600,14 +625,20 @@ export class NApp<Api = unknown> {
   emit(name: string, payload?: unknown): void;
   /**
    * Shuts down gracefully: refuses new work, interrupts a hub's jobs and hands them back, waits for all other handlers, and calls
-   * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default).
+   * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default), or if closing has lost events or jobs.
    * Within that time it also waits until its responses are acknowledged, except by a peer that has been offline for 15 s.
    *
    * With `finishWithin`, a hub's running jobs first get that long to finish without an interruption, and `timeout` counts from then.
    * Jobs that have not started are handed back at once. Another call without the option ends the wait.
    */
   drain(options?: { timeout?: number; finishWithin?: number }): Promise<boolean>;
-  /** Unregisters from all peers, ends unfinished handshakes and closes the listeners, which lets a Node process exit. */
+  /**
+   * Unregisters from all peers, ends unfinished handshakes and closes the listeners, which lets a Node process exit.
+   *
+   * It first waits up to 2 s for the jobs that nobody awaits to be accepted, and in the end rejects with `not-accepted` if one was not.
+   * Queued messages are flushed while they move, for at most six times the wait for a silent peer: 60 s by default, and 10 s more for a
+   * gateway. A peer that may have missed events is reported as `undelivered`.
+   */
   close(): Promise<void>;
 }
 
@@ -672,6 +703,7 @@ export interface Link {
   results<R = any, A = any>(query?: JobQuery, options?: HubOptions): JobResults<R, A>;
   /**
    * Hub only. Applies an action to the matching jobs, in committed steps of up to 1000. Jobs submitted after the first step are left out.
+   * A worker serves only `delete`, for a filter with a `key`, and at most a `name` and `stages`.
    * `{}` matches every job, so a field that is unknown, `undefined` or empty rejects with a `TypeError`.
    */
   select(filter: JobFilter, action: SelectAction, options?: SelectOptions): Promise<SelectCounts>;
@@ -705,7 +737,7 @@ export interface Link {
   introduce(options?: Timeout): Promise<Decl>;
   /** Resolves when the link is online. Rejects once this app has stopped reconnecting. */
   online(): Promise<Link>;
-  /** Unregisters from the peer, drops the link and stops reconnecting. */
+  /** Unregisters from the peer, drops the link and stops reconnecting. It flushes and reports events as `NApp.close` does. */
   disconnect(): Promise<void>;
 }
 

@@ -7,13 +7,14 @@ import { Throttle, Unregistered } from "./src/transport/admission.js";
 import { CORE_OPTIONS, Core } from "./src/app/core.js";
 import { digest } from "./src/worker/digest.js";
 import { RequestError } from "./src/base/error.js";
-import { checkFields } from "./src/base/fields.js";
+import { checkFields, checkFlag } from "./src/base/fields.js";
 import { Handlers } from "./src/worker/handlers.js";
 import { PROTOCOL } from "./src/base/limits.js";
 import { Router } from "./src/routing/router.js";
 import { listen } from "./src/transport/sockets.js";
 import { Deadline, MAX_TIMER } from "./src/base/timer.js";
 import { rejectCooperatively } from "./src/base/turn.js";
+import { Unconfirmed } from "./src/jobs/unconfirmed.js";
 import { keepUnproxied } from "./src/base/unproxied.js";
 import { hasChosenId, userOfApp } from "./src/link/user.js";
 import { UserLink } from "./src/link/userlink.js";
@@ -42,11 +43,13 @@ export class NApp extends Core {
   relayedThrottle = new Throttle(digest, { sharesLog: true });
   /** Accepted channels whose register has not been answered. */
   handshakes = new Set();
+  unconfirmed = new Unconfirmed();
 
   /** `abilities` and `jobs` are functions by name. */
   constructor(app, options = {}) {
-    checkFields("option", options, ["abilities", "jobs", "admit", "hubs", "operators", "subscribers", "origins", ...CORE_OPTIONS]);
-    const { abilities = {}, jobs = {}, admit, hubs, operators, subscribers, origins = [], ...coreOptions } = options;
+    checkFields("option", options, ["abilities", "jobs", "admit", "hubs", "operators", "subscribers", "origins", "strictReplay", ...CORE_OPTIONS]);
+    const { abilities = {}, jobs = {}, admit, hubs, operators, subscribers, origins = [], strictReplay, ...coreOptions } = options;
+    checkFlag("strictReplay", strictReplay);
     if (![hubs, operators, subscribers].every((names) => Array.isArray(names ?? []))) {
       throw new TypeError("`hubs`, `operators` and `subscribers` must be arrays of names");
     }
@@ -57,6 +60,7 @@ export class NApp extends Core {
     this.admit = admit;
     this.grants = { hubs, operators, subscribers };
     this.origins = origins;
+    this.hasStrictReplay = strictReplay === true;
     for (const [name, handler] of Object.entries(abilities)) this.ability(name, handler);
     for (const [name, handler] of Object.entries(jobs)) this.job(name, handler);
   }
@@ -133,9 +137,20 @@ export class NApp extends Core {
     checkFields("option", options, ["timeout", "finishWithin"]);
     const { timeout = DRAIN_TIMEOUT, finishWithin = 0 } = options;
     if (finishWithin > 0) await within(finishWithin, this.handlers.finish());
+    const until = performance.now() + timeout;
     const isDrained = await within(timeout, this.#finishAndDeliver());
-    await this.close();
-    return isDrained;
+    const { isDelivered, losses } = await this.unconfirmed.guard(() => this.terminate(until));
+    return isDrained && isDelivered && losses.length === 0;
+  }
+
+  /** Unregisters from all peers. Rejects if that loses a job which nobody awaits. */
+  async close() {
+    const { losses } = await this.unconfirmed.guard(() => this.terminate());
+    if (losses.length === 0) return;
+    const [{ name, error: cause }, ...others] = losses;
+    const error = `the app has closed, but the job ${JSON.stringify(name)} ${others.length > 0 ? `and ${others.length} more were` : "was"} not accepted`;
+    const mayHaveRun = losses.some((loss) => loss.error.mayHaveRun);
+    throw Object.assign(new RequestError("not-accepted", { error }, { mayHaveRun }), { cause });
   }
 
   async #finishAndDeliver() {

@@ -323,3 +323,46 @@ for (const [when, batch, rounds, cuts] of [["in turn", 100, 4, false], ["all at 
     assert.deepEqual([await link.request("echo", 1), ended], [1, batch * rounds]);
   });
 }
+
+/** A worker whose only slot is taken. `queue` sends a job, and `free` ends the one that runs. */
+async function busy(t) {
+  const advance = virtualTime(t);
+  const { app, connect } = scenario(t, { heartbeatInterval: Infinity, ackTimeout: Infinity });
+  const [started, { promise, resolve }] = [[], Promise.withResolvers()];
+  app.job("append", (name) => (started.push(name), promise), { atMost: 1 });
+  const wire = await connect();
+  const queue = (name, meta) => request(wire, "append", name, { kind: "event", ...meta });
+  queue("first");
+  return { wire, advance, started, queue, free: () => (resolve(), settled()) };
+}
+
+test("8.1.9: a job without a key does not start after its caller's timeout", async (t) => {
+  const { wire, advance, started, queue, free } = await busy(t);
+  const late = queue("late", { limit: 500 });
+  queue("in time", { limit: 501 });
+  queue("keyed", { limit: 500, key: "k" });
+  await advance(500);
+  await free();
+  assert.deepEqual([started, (await responseTo(wire, late)).payload.kind], [["first", "in time", "keyed"], "deadline-exceeded"]);
+});
+
+test("8.4.6: a notice recalls a job without a key that waits for a slot", async (t) => {
+  const { wire, started, queue, free } = await busy(t);
+  const recalled = queue("recalled");
+  request(wire, ABANDON, [recalled]);
+  await free();
+  const responses = wire.heard.filter(({ type, meta }) => type === "response" && meta.parentId === recalled);
+  assert.deepEqual([started, responses.map(({ payload }) => [payload.kind, payload.isUnavailable])], [["first"], [["recalled", true]]]);
+});
+
+test("8.4.1: a request that times out is named if it has arrived late, since its limit then runs late too", async (t) => {
+  const advance = virtualTime(t);
+  const { link, wire } = await calling(t);
+  const [prompt, delayed] = range(2).map(() => link.run("poll", {}, { timeout: 5000 }));
+  for (const job of [prompt, delayed]) watch(job.response());
+  ack(wire, prompt.id);
+  await advance(4000);
+  ack(wire, delayed.id);
+  await advance(1000);
+  assert.deepEqual(named(wire), [[delayed.id]]);
+});

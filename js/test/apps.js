@@ -10,7 +10,7 @@ import { reservedAddress } from "./port.js";
 
 const apps = [];
 after(async () => {
-  await Promise.all(apps.map((app) => app.close()));
+  await Promise.all(apps.map((app) => app.terminate()));
   for (const app of apps) app.stop?.();
 });
 

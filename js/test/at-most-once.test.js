@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { callMethod, jobMethod } from "../client.js";
 import { ClientApp } from "../src/client/client-app.js";
 import { Wire, dialled, native } from "./apps.js";
-import { ack, ofType, settled } from "./scenario.js";
+import { ack, ofType, settled, watch } from "./scenario.js";
 
 const rejection = (promise) => promise.then(assert.fail, (error) => error);
 const requested = (wire) => wire.heard.filter(({ type }) => type === "request" || type === "subscribe").map(({ type, meta }) => meta.target ?? type);
@@ -59,8 +60,46 @@ test("11.3.4: a client does not replay a call to a foreign app whose session no 
   assert.deepEqual([requested(await answer({})), (await lost).reason], [["subscribe"], "session-lost"]);
 });
 
-test("the main entry still replays an unacknowledged call to another instance", async () => {
-  const { caller, wire, link } = await dialled();
+/** Transmits a request of each kind without an ACK, and returns those that the next connection gets. */
+async function replayedTo(session, options) {
+  const { caller, wire, link } = await dialled(options);
+  const chat = { post: callMethod(link, "post"), list: callMethod(link, "list", { idempotent: true }), scan: jobMethod(link, "scan", { idempotent: true }) };
+  const outcomes = [
+    link.request("call"), link.run("job").response(), link.stream("stream").response(), chat.post(), chat.list({}, { idempotent: false }),
+    link.request("read", {}, { idempotent: true }), link.run("render", {}, { idempotent: true }).response(), chat.list(), chat.scan().response(),
+    link.run("keyed", {}, { key: "k" }).response(), link.queues(),
+  ].map(watch);
+  wire.cut();
+  const next = await caller.dials();
+  await next.admit(session);
+  await settled();
+  return [requested(next).filter((name) => name !== "NApp.heartbeat"), outcomes.filter(({ state }) => state === "session-lost").length];
+}
+
+const REPEATABLE = ["read", "render", "list", "scan", "keyed", "NApp.queues"];
+
+test("an app replays to another instance only what is idempotent or has a key", async () => {
+  assert.deepEqual(await replayedTo(native("2", { instance: "2" })), [REPEATABLE, 5]);
+});
+
+test("an app replays every request to the same session", async () => {
+  assert.deepEqual(await replayedTo(native("1")), [["call", "job", "NApp.stream", "post", "list", ...REPEATABLE], 0]);
+});
+
+test("`strictReplay` replays all but a stream to another instance", async () => {
+  assert.deepEqual(await replayedTo(native("2", { instance: "2" }), { strictReplay: true }), [["call", "job", "post", "list", ...REPEATABLE], 1]);
+});
+
+test("a client replays an idempotent call to another instance", async (t) => {
+  const { link, first, answer } = client(t);
+  const wire = await first;
+  watch(link.request("read", {}, { idempotent: true }));
+  wire.cut();
+  assert.deepEqual(requested(await answer(native("2", { instance: "2" }))), ["read"]);
+});
+
+test("`strictReplay` does not repeat a call that was acknowledged", async () => {
+  const { caller, wire, link } = await dialled({ strictReplay: true });
   const acknowledged = rejection(link.request("acknowledged"));
   ack(wire, wire.heard.at(-1).id);
   link.request("call").catch(() => {});
@@ -98,7 +137,7 @@ const FAILURE = [{ error: "no" }, { isOk: false, whyNotOk: "processor-failed" }]
 test("a replayed call that another instance refuses may have run at the first, unlike one that it fails", async () => {
   const { caller, wire, link } = await dialled();
   const responses = [...REFUSALS, FAILURE];
-  const calls = responses.map(() => rejection(link.request("call")));
+  const calls = responses.map(() => rejection(link.request("call", {}, { idempotent: true })));
   wire.cut();
   const next = await caller.dials();
   await next.admit(native("2", { instance: "2" }));

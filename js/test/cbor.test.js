@@ -86,3 +86,10 @@ test("an encoded value counts towards the depth of its message", () => {
   assert.doesNotThrow(() => decode(encode({ payload: deepest })));
   assert.throws(() => encode({ payload: [deepest] }), RangeError);
 });
+
+test("a value that would arrive changed is refused", () => {
+  const opaque = [Promise.resolve(), new Error("no"), /a/, new Blob(["a"]), new URLSearchParams("a=1"), new WeakMap(), [1].values(), new Number(1)];
+  for (const value of opaque) assert.throws(() => encode({ value }), { name: "TypeError", message: /^a value of the type [\w ]+ cannot be sent/ });
+  for (const value of ["😀".slice(0, 1), { "\udc00": 1 }]) assert.throws(() => encode(value), { name: "TypeError", message: /lone surrogate/ });
+  assert.deepEqual([new (class Empty {})(), Object.create(null)].map(hex), ["a0", "a0"]);
+});

@@ -128,7 +128,7 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   const connection = connect(t, `chat@${address}`);
   const date = new Date(TIME);
   // eslint-disable-next-line no-sparse-arrays
-  const list = [undefined, , () => {}, -0, new String("a"), new Date(NaN)];
+  const list = [undefined, , () => {}, -0, new String("a")];
   const value = { date, list, absent: undefined, method() {}, symbol: Symbol(), own: { toJSON: (key) => key }, url: new URL("http://a/") };
   assert.deepEqual(await connection.request("echo", value), JSON.parse(JSON.stringify(value)));
   const kept = [Uint8Array.of(1), 2n ** 64n, Infinity];
@@ -146,6 +146,10 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   circle.self = circle;
   await assert.rejects(connection.request("echo", circle), new RangeError("a value is nested too deeply, or is circular"));
   await assert.rejects(connection.request("echo", { file: new Blob([]) }), TypeError);
+  await assert.rejects(connection.request("echo", { at: new Date("tomorrow") }), new RangeError("an invalid Date cannot be sent"));
+  await assert.rejects(connection.request("echo", { user: Promise.resolve() }), new TypeError("a value of the type Promise cannot be sent: await it first"));
+  const numbers = [NaN, -Infinity, 2 ** 53 - 1, 1e300, 2n ** 53n + 1n, 2n ** 64n + 1n, -(2n ** 63n)];
+  assert.deepEqual(await connection.request("echo", numbers), numbers);
 });
 
 for (const [kind, open] of Object.entries({ connection: connect, link: (_, target) => made(NApp).connect(target) })) {

@@ -95,7 +95,7 @@ for (const [what, payload, expected] of [
 test("a request that an earlier instance may have started does not move", async (t) => {
   const { link, up } = await client(t);
   const first = await up();
-  const calls = range(2).map((n) => watch(link.request("work", n)));
+  const calls = range(2).map((n) => watch(link.request("work", n, { idempotent: true })));
   first.cut();
   const second = await up("2");
   refuse(second, sent(second)[0]);

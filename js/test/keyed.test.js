@@ -7,6 +7,7 @@ import { native, never, pair } from "./apps.js";
 import { ack, range, request, requestsTo, responseTo, scenario, settled, virtualTime } from "./scenario.js";
 
 const KEYED = { kind: "event", key: "k" };
+const DAY = 86_400_000;
 
 /** A worker whose job `film` is in `state`, after a request with the id `first`. */
 async function worker(t, state, argument = 1) {
@@ -66,14 +67,14 @@ test("an abort of an unknown or failed job stops later resubmissions", async (t)
 test("a submission never starts a job twice, even after its outcome has expired", async (t) => {
   const advance = virtualTime(t);
   const { submit } = await worker(t, "failed");
-  await advance(599_999);
+  await advance(DAY - 1);
   assert.equal(await submit("retry", { id: "first" }), "broken");
   await advance(1);
   assert.equal(await submit("reattach", { id: "first" }), "expired");
   assert.equal(await submit("retry", { id: "first", retry: 1 }), "start");
 });
 
-for (const [delay, kind] of [[0, "aborted"], [600_000, "expired"]]) {
+for (const [delay, kind] of [[0, "aborted"], [DAY, "expired"]]) {
   test(`a first request that arrives ${delay} ms after its abort ends as ${kind}`, async (t) => {
     const advance = virtualTime(t);
     const { submit, wire, runs } = await worker(t, "unknown");

@@ -249,8 +249,8 @@ for (const [limit, value] of [["maxResults", 3], ["maxResultBytes", 3 * encode({
     const wires = { a: await connect(native("1"), "a"), b: await connect(native("1"), "b") };
     const keys = ["a1", "b1", "b2", "b3"];
     for (const key of keys) await responseTo(wires[key[0]], request(wires[key[0]], "film", {}, { kind: "event", key }));
-    const { payload } = await responseTo(wires.a, request(wires.a, "NApp.locate", { name: "film", keys }));
-    assert.deepEqual(payload.jobs, ["succeeded", "unknown", "succeeded", "succeeded"]);
+    const joins = await Promise.all(keys.map((key) => responseTo(wires.a, request(wires.a, "NApp.join", "film", { kind: "event", key }))));
+    assert.deepEqual(joins.map(({ meta, payload }) => meta.isOk || payload.kind), [true, "expired", true, true]);
     assert.deepEqual(warnings, [{ name: "napp:internal:job:warning", reason: "result-evicted", limit }]);
   });
 }

@@ -68,7 +68,7 @@ export function crash(app) {
   const links = [...app.links.values()];
   for (const link of links) link.giveUp("terminated");
   for (const link of links) link.drop("terminated");
-  return app.close();
+  return app.terminate();
 }
 
 /** Starts an app that is connected to `target`. */

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { connect as connectPage } from "../client.js";
 import { NApp } from "../nacp.js";
-import { scenario } from "./scenario.js";
+import { request, responseTo, scenario } from "./scenario.js";
 
 const TYPO = { timeot: 1 };
 const UNKNOWN = { name: "TypeError", message: /^unknown [a-zA-Z ]+ `timeot`: expected one of / };
@@ -65,4 +65,21 @@ test("a page's connection takes every time that it declares, and its `join` refu
   await assert.rejects(connection.join("train", "k", { timeout: 1 }).response(), { reason: "no-origin" });
   assert.throws(() => connection.join("train", "k", TYPO), UNKNOWN);
   await connection.close();
+});
+
+for (const [option, values] of [["timeout", ["5000", NaN]], ["key", ["", 0, 7]], ["idempotent", ["false"]]]) {
+  test(`a \`${option}\` that would be ignored or misread is refused before anything is sent`, async (t) => {
+    const { app, connect } = scenario(t);
+    const wire = await connect();
+    wire.heard.length = 0;
+    for (const value of values) {
+      assert.throws(() => app.links.get("peer").run("train", {}, { [option]: value }), { name: "TypeError", message: new RegExp(`^\`${option}\` must be`) });
+    }
+    assert.deepEqual(wire.heard, []);
+  });
+}
+
+test("an error whose message ends inside a character still reaches the caller", async (t) => {
+  const wire = await scenario(t, { abilities: { fail: () => Promise.reject("a😀".slice(0, 2)) } }).connect();
+  assert.equal((await responseTo(wire, request(wire, "fail"))).payload.error, "a\ufffd");
 });

@@ -171,3 +171,21 @@ test("9.6: on a direct connection nothing waits or is repeated", async (t) => {
   for (const { id } of wire.heard.slice(seen)) ack(wire, id);
   assert.deepEqual(wire.heard.slice(seen).map(describe).filter((label) => label !== "ack"), ["job", "m1", "abort", "call", "NApp.abandon"]);
 });
+
+test("9.6.5: a resume waits for the ACK of an earlier pause, also in a replay, and a pause for that of a resume", async (t) => {
+  const { wire, link, job, sent, advance } = await withJob(t);
+  ack(wire, job.id);
+  [job.pause(), job.pause(), job.resume(), job.signal("m1"), job.pause()].forEach(watch);
+  assert.deepEqual(sent(), ["pause", "pause"]);
+  const [lost, delivered] = ofType(wire, "signal");
+  ack(wire, delivered.id);
+  await advance(10_000);
+  await advance(1000);
+  assert.deepEqual([sent(), link.state], [[], "offline"]);
+  wire.answer(introductions(wire).at(-1), PEER);
+  assert.deepEqual(sent(), ["pause"]);
+  ack(wire, lost.id);
+  assert.deepEqual(sent(), ["resume", "m1"]);
+  ack(wire, ofType(wire, "signal").at(-2).id);
+  assert.deepEqual(sent(), ["pause"]);
+});

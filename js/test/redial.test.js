@@ -159,7 +159,7 @@ for (const [what, start, longest, later = 0] of [
   ["a running job", (wire) => asJob(wire, "never"), 2000],
   ["a retained outcome", (wire) => asJob(wire, "brief", "k"), 2000],
   ["a hub's attempt", attempt, 2000],
-  ["an outcome that has expired", (wire) => asJob(wire, "brief", "k"), 4000, 600_000],
+  ["an outcome that has expired", (wire) => asJob(wire, "brief", "k"), 4000, 86_400_000],
   ["a finished job without a key", (wire) => asJob(wire, "brief"), 4000],
   ["a running call", (wire) => request(wire, "never"), 4000],
 ]) {

@@ -654,7 +654,7 @@ test("9.2.13: the list for a successor omits a request that will fail with the s
   const { wire, reach } = await setUp(t);
   const link = await reach();
   watch(link.stream("rows")[Symbol.asyncIterator]().next());
-  watch(link.request("work"));
+  watch(link.request("work", {}, { idempotent: true }));
   await settled();
   const [once, repeatable] = ["NApp.stream", "work"].map((name) => requestsTo(wire, name)[0].id);
   assert.deepEqual((await currentRequests(wire)).open, [once, repeatable]);
@@ -667,7 +667,7 @@ for (const [maxMessageBytes, count] of [[1 << 20, 256], [2000, 25], [800, 0]]) {
     t.mock.method(Date, "now", () => now);
     const { wire, reach } = await setUp(t);
     const link = await reach();
-    for (now of range(300)) watch(link.request("work"));
+    for (now of range(300)) watch(link.request("work", {}, { idempotent: true }));
     const ids = requestsTo(wire, "work").slice(0, count).map(({ id }) => id);
     const { open, until } = await currentRequests(wire, native("2", { maxMessageBytes }));
     assert.deepEqual([open, until], count > 0 ? [ids, count] : [undefined, undefined]);

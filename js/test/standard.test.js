@@ -101,7 +101,9 @@ async function failureOf(address) {
 for (const [status, isRefusal] of [[401, true], [403, true], [502, false]]) {
   test(`4.1.8: status ${status} is reported by Node's own WebSocket, as ${isRefusal ? "a" : "no"} refusal`, async (t) => {
     const address = `ws://${await listening(t, http.createServer((_, response) => response.writeHead(status).end()))}`;
-    assert.deepEqual(await failureOf(address), [`Unexpected server response: ${status}`, isRefusal]);
+    const [message, isLasting] = await failureOf(address);
+    const [reported, hint = ""] = message.split("; ");
+    assert.deepEqual([reported, /behind a proxy.*`Origin`/.test(hint), isLasting], [`Unexpected server response: ${status}`, status === 403, isRefusal]);
   });
 }
 

@@ -28,6 +28,7 @@ import { NATIVE_WIRE, fits } from "../wire/validation.js";
  * @property {import("../../nacp.js").Decl} decl
  * @property {boolean} hasWork
  * @property {(link: Link, request: any) => void} serve
+ * @property {(source: string) => number} lingeringOf
  * @property {(isLost: (hub: Link) => boolean, reason: string) => () => void} cancel
  * @property {() => () => void} close
  */
@@ -71,8 +72,10 @@ export class Core {
   failedEndpoints = new Set();
   sleeper = new Sleeper();
   isClosed = false;
-  /** Whether a transmitted request fails instead of being replayed to another instance of its peer, unless it is repeatable. */
-  isAtMostOnce = false;
+  /** Whether every unacknowledged request is replayed to another instance of its peer, and not only one that is repeatable. */
+  hasStrictReplay = false;
+  /** @type {import("../jobs/unconfirmed.js").Unconfirmed | undefined} Set by a subclass whose `close` waits for jobs. */
+  unconfirmed;
   /** Whether an idle link leaves a draining peer (specification, section 4.10). */
   leavesDraining = false;
   /** @type {((link: Link) => void) | undefined} Called whenever the state of a link has changed, also of one that the peer has dialled. */
@@ -148,22 +151,41 @@ export class Core {
 
   /** Unregisters from all peers. */
   async close() {
+    await this.terminate();
+  }
+
+  // The other modules of this package use the following members.
+
+  /**
+   * Closes the app. Resolves with `false` if a peer may have missed events.
+   * @param {number} [until] When to stop flushing, if not at the links' own limit.
+   */
+  async terminate(until) {
     this.isClosed = true;
     this.#unwatchPage?.();
     const reportDiscarded = this.handlers.close();
     this.stopAccepting();
     this.dialler.close();
     const links = [...this.#links.values()];
-    const leave = (/** @type {Pick<Link, "disconnect">} */ link) => link.disconnect("terminated");
+    const limit = until ?? links[0]?.flushLimit;
+    /** @type {string[]} */
+    const apps = [];
+    const leave = async (/** @type {Pick<Link, "leave" | "app">} */ link) => (await link.leave("terminated", limit)) || apps.push(link.app);
     // A gateway must first carry the last messages to the apps behind it.
     const inUse = new Set(links.map((link) => (link.channel ?? this.router.halfOpenBy(link))?.gateway).filter((each) => each !== undefined));
     await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
     await Promise.all([...inUse].map(leave));
     this.sleeper.close();
     reportDiscarded();
+    this.reportUndelivered(apps);
+    return apps.length === 0;
   }
 
-  // The other modules of this package use the following members.
+  /** @param {string[]} apps Those that have not confirmed their last events. The console gets one line for all. */
+  reportUndelivered(apps) {
+    const text = `${JSON.stringify(apps[0])}${apps.length > 1 ? ` and ${apps.length - 1} more apps` : ""} may have missed the last events`;
+    apps.forEach((app, index) => this.warn({ name: "nacp:internal:backlog:warning", reason: "undelivered", app }, index === 0 ? text : undefined));
+  }
 
   /** Closes the listeners and the unfinished handshakes of a subclass that has any. */
   stopAccepting() {}

@@ -38,11 +38,12 @@ export const NOT_ADMITTED = new Set([...LASTING, "limit-reached"]);
 /** Payloads of `processor-failed` for a keyed job that no handler answers. */
 export const ABORTED = Object.freeze({ error: "the job was aborted", kind: "aborted" });
 export const EXPIRED = Object.freeze({ error: "the worker no longer retains the outcome of the job", kind: "expired" });
+export const EVICTED = Object.freeze({ error: "the job has succeeded, but its result was evicted: delete its key to run it again", kind: "expired" });
 
 /** The payload of `processor-failed` for an attempt that its hub has stopped. */
 export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeout", kind: "timed-out" });
 
-/** The payload of `processor-failed` for a job with streams that has outlived its caller's timeout. */
+/** The payload of `processor-failed` for a job with streams that has outlived its caller's timeout, or a request that is skipped. */
 export const DEADLINE_EXCEEDED = Object.freeze({ error: "the caller's timeout has expired", kind: "deadline-exceeded" });
 
 /** The response of a worker that is shutting down. The caller tries another worker. */
@@ -71,6 +72,9 @@ export function isUnavailable(reason, payload) {
 
 /** The response to a request for a keyed job that its caller has abandoned. */
 export const ABANDONED = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the caller has stopped waiting" } });
+
+/** The same for a job without a key that was waiting for a slot. */
+export const RECALLED = Object.freeze({ ...ABANDONED, payload: { error: "the job was recalled", kind: "recalled", isUnavailable: true } });
 
 /** The response to a job with scheduling options, and the error for a peer that does not know such a request. */
 export const UNSUPPORTED = Object.freeze({
@@ -144,6 +148,15 @@ export class RequestError extends Error {
  */
 export function describeSizes(size, limit) {
   return `it has ${size} bytes, and the limit is ${limit}`;
+}
+
+/**
+ * Returns the error for a peer's declaration that this app has refused.
+ * @param {string} app
+ * @param {number} limit
+ */
+export function declarationError(app, limit) {
+  return new RequestError("limit-reached", { error: `the declaration of \`${app}\` exceeds ${limit} bytes: raise \`limits.maxDeclBytes\`` });
 }
 
 /** A failure of a stream itself. `nacp.d.ts` lists the kinds. */

@@ -2,7 +2,7 @@
 // Checks the names in options and queries, so that a typo cannot change what a call does.
 
 /** The options of a single request. */
-export const CALL_OPTIONS = ["timeout", "headers", "signal"];
+export const CALL_OPTIONS = ["timeout", "headers", "signal", "idempotent"];
 
 /**
  * @param {unknown} value
@@ -37,6 +37,29 @@ export function copyHeaders(given) {
   const headers = typeof given.toJSON === "function" ? given.toJSON() : given;
   if (typeof headers === "object" && !headers?.[Symbol.iterator] && typeof headers?.then !== "function") return { ...headers };
   throw new TypeError("the headers of a request must be a plain object, such as `{ trace: id }`: only a watch takes a function that returns one");
+}
+
+/**
+ * Throws a `TypeError` unless an option is absent or a boolean.
+ * @param {string} name
+ * @param {unknown} value
+ */
+export function checkFlag(name, value) {
+  if (typeof (value ?? false) !== "boolean") throw new TypeError(`\`${name}\` must be a boolean`);
+}
+
+/**
+ * Like `checkFields`, for the options of a request. It also refuses the values that would silently count as absent.
+ * @param {{ timeout?: unknown, key?: unknown, idempotent?: unknown, signal?: any }} options
+ * @param {string[]} known
+ */
+export function checkRequest(options, known) {
+  checkFields("option", options, known);
+  const { timeout, key, idempotent, signal } = options;
+  if (typeof (timeout ?? 0) !== "number" || Number.isNaN(timeout)) throw new TypeError("`timeout` must be a number of milliseconds");
+  if (key === "" || typeof (key ?? "") !== "string") throw new TypeError("`key` must be a string that is not empty: omit it for a job without a key");
+  checkFlag("idempotent", idempotent);
+  checkSignal(signal);
 }
 
 /**

@@ -14,6 +14,7 @@ export const NO_HANDLERS = {
     const refusal = failure({ error: "this app is a client without handlers", kind: "not-found" });
     link.respond(id, target === "NApp.health" ? { kind } : { ...refusal, kind });
   },
+  lingeringOf: () => 0,
   cancel: () => nothing,
   close: () => nothing,
 };

@@ -25,7 +25,6 @@ export class ClientApp extends Core {
   #unwatchPageEnd;
 
   isIdGenerated = true;
-  isAtMostOnce = true;
   leavesDraining = true;
   server = super.link(UNNAMED);
   /** @type {string | undefined} The tag of the last admission, unless a refusal has followed it. */

@@ -6,16 +6,16 @@ import { RequestError } from "../base/error.js";
 import { readable, readableWatch } from "./readable.js";
 
 /** @typedef {import("../../client.js").Caller} Caller */
-/** @typedef {(caller: Caller, name: string) => Function} Factory */
+/** @typedef {(caller: Caller, name: string, traits?: import("../../client.js").MethodTraits) => Function} Factory */
 
 /** @type {Factory} */
-export function callMethod(caller, name) {
-  return method(caller, name, async (argument, options) => caller.request(name, argument, readable(options)));
+export function callMethod(caller, name, traits) {
+  return method(caller, name, async (argument, options) => caller.request(name, argument, withTraits(options, traits)));
 }
 
 /** @type {Factory} */
-export function jobMethod(caller, name) {
-  return method(caller, name, (argument, options) => caller.run(name, argument, readable(options)));
+export function jobMethod(caller, name, traits) {
+  return method(caller, name, (argument, options) => caller.run(name, argument, withTraits(options, traits)));
 }
 
 /** @type {Factory} */
@@ -36,6 +36,15 @@ export function duplexMethod(caller, name) {
 /** @type {Factory} */
 export function watchMethod(caller, name) {
   return method(caller, name, (argument, options) => caller.watch(name, argument, readableWatch(options)));
+}
+
+/**
+ * Returns the options of a request, which override what its method declares.
+ * @param {import("../../client.js").CallOptions | undefined} options
+ * @param {import("../../client.js").MethodTraits} [traits]
+ */
+function withTraits(options, traits) {
+  return { ...readable(options), ...(traits?.idempotent && { idempotent: options?.idempotent ?? true }) };
 }
 
 /**

@@ -1,7 +1,7 @@
 // @ts-check
 // Converts the values of a page as `JSON.stringify` would, except those that JSON would lose or reject.
 
-import { Tagged } from "../wire/cbor.js";
+import { Tagged, propertiesOf } from "../wire/cbor.js";
 import { PROTOCOL } from "../base/limits.js";
 import { checkSendable } from "../streams/source.js";
 
@@ -25,6 +25,7 @@ export function toSendable(value) {
 function convert(given, key, depth) {
   // A `Buffer` has a `toJSON`.
   if (isBytes(given)) return given;
+  if (given instanceof Date && Number.isNaN(given.getTime())) throw new RangeError("an invalid Date cannot be sent");
   const value = typeof given === "object" && typeof given?.toJSON === "function" ? given.toJSON(key) : given;
   if (typeof value === "function" || typeof value === "symbol") return undefined;
   // The encoder would send -0 as a float, which is not a valid integer.
@@ -51,5 +52,5 @@ function convertContainer(container, depth) {
   if (container instanceof Map) return new Map(Array.from(container, ([key, value]) => [item(key), item(value)]));
   if (container instanceof Tagged) return new Tagged(container.tag, item(container.value));
   checkSendable(container);
-  return Object.fromEntries(Object.entries(container).map(([key, value]) => [key, convert(value, key, depth)]));
+  return Object.fromEntries(propertiesOf(container).map(([key, value]) => [key, convert(value, key, depth)]));
 }

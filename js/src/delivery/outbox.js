@@ -34,7 +34,7 @@ export class Outbox {
   #chunk;
   #window;
   #peer;
-  /** The heartbeat that awaits its ACK, as `{ id, sentAt, askedAt, end, unreported }`. It is timed like a record, but never replayed. */
+  /** The heartbeat that awaits its ACK, as `{ id, sentAt, askedAt, end, unreported, events }`. It is timed like a record, but never replayed. */
   #probe;
   /** The connection, while it takes no more. */
   #full;
@@ -54,6 +54,9 @@ export class Outbox {
   #marker;
   /** Set while the route is a gateway. */
   #overtaking;
+  /** How many events were queued, and how many of those the ACK of a later message has confirmed. */
+  #events = 0;
+  #confirmedEvents = 0;
 
   /** Bytes of the messages that wait to go out. */
   waitingBytes = 0;
@@ -89,6 +92,18 @@ export class Outbox {
   /** Whether the ACK timeout of any message is running. */
   get awaitsAck() {
     return this.#out.size > 0;
+  }
+
+  /** Whether the peer may have missed the last event. */
+  get hasUnconfirmedEvents() {
+    return this.#events > this.#confirmedEvents;
+  }
+
+  /** When a message of the app last arrived, or a transfer on its route advanced. */
+  get lastMovedAt() {
+    if (!this.#channel) return -Infinity;
+    const heardAt = this.#channel.gateway ? this.#heardAt : this.#flow.heardAt;
+    return Math.max(heardAt, this.#movedAt(this.#oldest ?? { sentAt: performance.now(), end: Infinity }));
   }
 
   /** The ids of the peer's requests and subscriptions that queued messages belong to. */
@@ -136,7 +151,9 @@ export class Outbox {
   /** Applies the ACK timeout to a heartbeat that was written directly to the connection. */
   expectAck(id) {
     const [now, flow] = [performance.now(), this.#flow];
-    this.#probe = { id, sentAt: now, askedAt: now, end: flow?.written ?? 0, unreported: flow?.unreported ?? 0 };
+    // A heartbeat overtakes the backlog, and the queue of a gateway.
+    const events = this.#waiting.size > 0 || this.#channel?.gateway ? 0 : this.#events;
+    this.#probe = { id, sentAt: now, askedAt: now, end: flow?.written ?? 0, unreported: flow?.unreported ?? 0, events };
     this.#startWatch();
   }
 
@@ -182,10 +199,13 @@ export class Outbox {
    * be kept all the same, to go out again by the next connection. `steers` is the id of the request that a signal is for.
    * The second argument of `settle` is the last `peer` that the message was transmitted to, if any.
    * `serves` is the id of the peer's request or subscription that the message belongs to. `free` is called when the record is removed.
-   * `t` is the date of a request. Other messages have none. `Entry` in `overtaking.js` describes `encodeCopy` and `isLast`.
+   * `t` is the date of a request. Other messages have none. `Entry` in `overtaking.js` describes `toggle`, `encodeCopy` and `isLast`.
    */
-  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, encodeCopy, isLast, serves, free, t } = {}) {
-    const record = { id, message, isReliable, isKept, isResponse, settle, steers, encodeCopy, isLast, serves, free, t, sentTo: undefined, isWanted: true };
+  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, isEvent, settle, steers, toggle, encodeCopy, isLast, serves, free, t } = {}) {
+    const events = isEvent ? ++this.#events : this.#events;
+    const record = {
+      id, message, isReliable, isKept, isResponse, settle, steers, toggle, encodeCopy, isLast, serves, free, t, events, sentTo: undefined, isWanted: true,
+    };
     this.waitingBytes += message.length;
     if (isResponse) this.responses += 1;
     this.#records.set(id, record);
@@ -197,6 +217,7 @@ export class Outbox {
   take(id, reason) {
     if (this.#probe && id === this.#probe.id) {
       this.#flow?.confirm(this.#probe);
+      this.confirmEvents(this.#probe.events);
       this.#probe = undefined;
     }
     if (this.#marker && id === this.#marker.id) this.#handleMarker();
@@ -207,6 +228,11 @@ export class Outbox {
     record.settle?.(reason, record.sentTo);
     this.#overtaking?.handleSettled(id, reason);
     this.#pump();
+  }
+
+  /** Notes that the peer has the first `count` events, or no use for them. */
+  confirmEvents(count = this.#events) {
+    this.#confirmedEvents = Math.max(this.#confirmedEvents, count);
   }
 
   /** Calls `repeat` at the ACK of a request if a notice that is sent now may overtake it. */
@@ -279,6 +305,7 @@ export class Outbox {
     const [oldest] = this.#out.keys();
     if (record === oldest && record.end <= (this.#probe?.end ?? Infinity)) this.#advancedAt = this.#flow.heardAt;
     this.#flow.confirm(record);
+    this.confirmEvents(record.events);
   }
 
   #remove(record) {

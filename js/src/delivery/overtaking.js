@@ -3,10 +3,13 @@
 //
 // A gateway can lose or delay a request and deliver what follows it. The app would then acknowledge a signal or a notice, and discard it.
 // So a signal waits until its request has left the outbox. An abort or a notice is urgent: it is sent at once, and again at that point.
+// For the same reason a resume waits for the pauses before it, and a pause for the resumes: the replay of a lost one would undo the later.
 
 /**
  * A record of the outbox.
  * @typedef {object} Entry
+ * @property {string} [id]
+ * @property {string} [toggle] The kind of a pause or a resume.
  * @property {string} [steers] The id of the request that a signal is for.
  * @property {() => Uint8Array} [encodeCopy] Of an abort. The copy needs an id of its own, or the app would take the original for a duplicate.
  * @property {boolean} [isLast] Of an unregister.
@@ -28,6 +31,8 @@ export class Overtaking {
   #aborts = new Set();
   /** @type {Map<string, () => void>} The functions that repeat notices, by the id of the request. */
   #notices = new Map();
+  /** @type {Map<string | undefined, string>} The kind of each pause or resume that was transmitted and is still in the outbox, by id. */
+  #toggles = new Map();
   #outbox;
 
   /** @param {Carrier} outbox */
@@ -46,13 +51,13 @@ export class Overtaking {
   *arrange(backlog) {
     for (const signal of this.#signals) {
       if (this.#isEarly(signal)) break;
-      yield signal;
+      yield this.#note(signal);
     }
     for (const abort of this.#aborts) if (!this.#isEarly(abort)) yield abort;
     for (const record of backlog) {
       if (record.isLast) yield* this.#signals;
       if (this.#mustWait(record)) this.#defer(record);
-      else yield record;
+      else yield this.#note(record);
     }
   }
 
@@ -77,12 +82,21 @@ export class Overtaking {
   handleSettled(id, reason) {
     const repeat = this.#notices.get(id);
     this.#notices.delete(id);
+    this.#toggles.delete(id);
     if (!reason) repeat?.();
   }
 
   /** @param {Entry} record */
-  #isEarly({ steers }) {
-    return steers !== undefined && this.#outbox.has(steers);
+  #note(record) {
+    if (record.toggle) this.#toggles.set(record.id, record.toggle);
+    return record;
+  }
+
+  /** @param {Entry} record */
+  #isEarly({ steers, toggle }) {
+    if (steers === undefined) return false;
+    // All of them are of one kind.
+    return this.#outbox.has(steers) || (toggle !== undefined && (this.#toggles.values().next().value ?? toggle) !== toggle);
   }
 
   /** @param {Entry} record */

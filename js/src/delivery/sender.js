@@ -15,6 +15,8 @@ export const CHUNK = 256 << 10;
 /** @typedef {{ isNative: boolean, instance?: string, link?: string }} Peer What the peer announced about itself. */
 /** @typedef {(reason?: string, sentTo?: Peer) => void} Settle Called without a reason if the message was acknowledged. */
 
+/** @typedef {{ isReliable?: boolean, isKept?: boolean, isResponse?: boolean, isEvent?: boolean }} Traits */
+
 /**
  * A connection, or the relay through a gateway.
  * @typedef {object} Channel
@@ -138,7 +140,7 @@ export class Sender {
   /**
    * Queues a message. `Outbox.push` describes the options.
    * @param {Outgoing} message
-   * @param {import("./overtaking.js").Entry & { settle?: Settle, serves?: string, isReliable?: boolean, isKept?: boolean, isResponse?: boolean }} how
+   * @param {import("./overtaking.js").Entry & Traits & { settle?: Settle, serves?: string }} how
    */
   send({ id, bytes, t }, how) {
     if (this.#link.state === "dropped") return how.settle?.("no-route");

@@ -127,6 +127,11 @@ export class GivenUp {
     this.#expiresAt = limit === undefined ? Infinity : performance.now() + limit;
   }
 
+  /** Only for a handler that has not started, since `close` ends the deadline. */
+  get hasExpired() {
+    return performance.now() >= this.#expiresAt;
+  }
+
   get signal() {
     if (!this.#controller) {
       this.#controller = new AbortController();

@@ -38,8 +38,8 @@ export async function askHub(hub, ability, argument, options) {
  * Returns those options of an operation that apply to each of its requests.
  * @param {CallOptions} options
  */
-export function callOptions({ timeout, headers, signal }) {
-  return { timeout, headers, signal };
+export function callOptions({ timeout, headers, signal, idempotent }) {
+  return { timeout, headers, signal, ...(idempotent !== undefined && { idempotent }) };
 }
 
 /**
@@ -187,17 +187,45 @@ export async function select(hub, filter, action, options) {
   const request = { query: encodeQuery(filter), action, priority, fromStart, isDryRun: dryRun };
   /** @type {SelectCounts} */
   const counts = { applied: 0, skipped: 0, denied: 0 };
+  const counted = await takeSteps(hub, request, counts, options);
+  // A hub that does not list what it has counted cannot restrict an action to it.
+  if (!dryRun || (counts.applied > 0 && counted.length === 0)) return counts;
+  const { denied } = counts;
+  const total = counts.applied + counts.skipped + denied;
+  /** @type {SelectCounts["confirm"]} */
+  const confirm = async (options = {}) => {
+    checkFields("option", options, [...HUB_OPTIONS, "onprogress"]);
+    const done = { applied: 0, skipped: 0, denied };
+    for (const part of counted) await takeSteps(hub, { ...request, isDryRun: false, counted: part }, done, options);
+    return { ...done, skipped: total - done.applied - done.denied };
+  };
+  // Not enumerable, so that the counts stay plain data.
+  return Object.defineProperty(counts, "confirm", { value: confirm });
+}
+
+/**
+ * Repeats a selection's request until it is complete, and adds to `counts`. Returns what each step of a dry run has counted.
+ * @param {Hub} hub
+ * @param {object} request
+ * @param {SelectCounts} counts
+ * @param {SelectOptions} options
+ */
+async function takeSteps(hub, request, counts, options) {
+  /** @type {unknown[]} */
+  const counted = [];
   let range;
   do {
     const step = await askHub(hub, "NApp.select", { ...request, range }, callOptions(options));
     counts.applied += step.applied;
     counts.skipped += step.skipped;
     counts.denied += step.denied;
+    if (step.shared) counts.shared = (counts.shared ?? 0) + step.shared;
+    if (step.counted) counted.push(step.counted);
     copyNotes(step, counts);
     call(options.onprogress, { ...counts });
     range = step.range ?? undefined;
   } while (range !== undefined);
-  return counts;
+  return counted;
 }
 
 /**

@@ -103,8 +103,9 @@ export class Job extends Stream {
     this.name = options.name ?? (this.#isJoin ? argument : name);
     const { signal } = options;
     if (signal?.aborted) options.refusal = new RequestError("detached");
+    if (!this.#isJoin) link.unconfirmed?.add(this);
     this.#outcome = this.#follow(name, argument).then(
-      (result) => (this.#finish(), result),
+      (result) => (this.#finish(), link.unconfirmed?.delete(this), result),
       (error) => (this.#finish(error), this.#warnIfUnnoticed(error), rejectCooperatively(error)),
     );
     this.#response = new Promise((resolve, reject) => {
@@ -201,7 +202,7 @@ export class Job extends Stream {
 
   /** Sends one request for the job, and resolves with its result. */
   async #submit(name, argument, until, isResubmission, giveBack) {
-    const { key, headers, scheduling, refusal } = this.#options;
+    const { key, headers, scheduling, refusal, idempotent } = this.#options;
     if (refusal) throw refusal;
     const worker = this.#link.peer;
     const mode = this.#submission.mode(worker);
@@ -211,7 +212,7 @@ export class Job extends Stream {
     if (mode === "abort") this.#submission.id ??= this.id;
     const { target, payload } = this.#isJoin ? { target: name, payload: argument } : this.#submission.request(worker, name, argument, scheduling);
     this.#hasOutcome = this.#isConfirmed = this.#isRequestAccepted = false;
-    const options = { key, headers, timeout: until - performance.now(), job: this, giveBack, login: this.#login };
+    const options = { key, headers, idempotent, timeout: until - performance.now(), job: this, giveBack, login: this.#login };
     const response = this.#link.ask("event", target, payload, options);
     // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
     if (!this.lost && !this.#isHeld && (!isResubmission || !worker.isNative)) this.#signals.attach(this.#link, this.id);
@@ -222,7 +223,8 @@ export class Job extends Stream {
       return result;
     } catch (error) {
       const isUnknown = !this.#hasOutcome && error.kind === (target === "NApp.join" ? "not-found" : "expired");
-      if (isUnknown && mode === "abort") throw new RequestError("processor-failed", ABORTED);
+      // To a resubmission, `expired` means that the job has succeeded, and so was not aborted.
+      if (isUnknown && mode === "abort" && this.#isJoin) throw new RequestError("processor-failed", ABORTED);
       if (!isUnknown || mode !== "join") throw scheduling && !this.#hasOutcome && !this.#isConfirmed ? explainRefusal(error) : error;
       // The link may have replayed the request to a worker that restarted without a store.
       throw this.#submission.mode(this.#link.peer) === "join" ? new RequestError("processor-failed", EXPIRED) : new RequestError("session-lost");
@@ -250,9 +252,9 @@ export class Job extends Stream {
   /** A job that was submitted and forgotten must not vanish silently. */
   #warnIfUnnoticed(error) {
     const hasRun = error.reason === "processor-failed" && error.kind !== "not-found" && !error.payload?.isUnavailable;
-    const isNoticed = this.#isCancelled || (this.#isAwaited && !this.#isDetached);
-    if (isNoticed || hasRun || this.#hasArrived || this.#submission.isAborted || this.#isJoin) return;
-    this.#link.reportUnaccepted(this.name, this.#options.key, error);
+    const isLost = this.isUnconfirmed && !hasRun;
+    if (isLost) this.#link.reportUnaccepted(this.name, this.#options.key, error);
+    this.#link.unconfirmed?.delete(this, isLost ? error : undefined);
   }
 
   /** The worker is online again; an error if it will not be, or not in time. */
@@ -401,7 +403,13 @@ export class Job extends Stream {
 
   // The link calls the following methods.
 
-  /** Whether a transmitted request must not be replayed to a new instance of the worker. */
+  /** Whether the job can still be lost although it is wanted, and the application would not learn of that. */
+  get isUnconfirmed() {
+    const isNoticed = this.#isCancelled || (this.#isAwaited && !this.#isDetached);
+    return !(isNoticed || this.#hasArrived || this.#submission.isAborted || this.#isJoin);
+  }
+
+  /** Whether a transmitted request must not be replayed to a new instance of the worker, whatever the options are. */
   get isAtMostOnce() {
     return this.#options.isAtMostOnce === true;
   }

@@ -2,7 +2,7 @@
 
 import { GivenUp, onAbort } from "./abandon.js";
 import { Encoded, decode } from "../wire/cbor.js";
-import { ABANDONED } from "../base/error.js";
+import { ABANDONED, RECALLED } from "../base/error.js";
 import { Stream } from "../base/stream.js";
 import { Turn } from "../base/turn.js";
 
@@ -50,7 +50,9 @@ export class Run {
   ondrain;
   /** @type {(() => void) | undefined} Called when a job with streams has outlived its caller's timeout. */
   onoverdue;
-  /** Whether that timeout is what aborted the job. */
+  /** @type {(() => void) | undefined} Called when a handler without a key has lost its request. */
+  onlinger;
+  /** Whether the caller's timeout is what aborted the job. */
   isOverdue = false;
   /** Whether it is a job without a hub that has not started, and that its caller may therefore send elsewhere. */
   isReturnable = false;
@@ -86,6 +88,11 @@ export class Run {
   /** Whether `proceed` would wait or reject. */
   get mustHalt() {
     return this.#pause !== undefined || this.signal.aborted;
+  }
+
+  /** Whether the caller's timeout has expired. That never holds for a keyed job. */
+  get hasExpired() {
+    return this.#givenUp.hasExpired;
   }
 
   get latest() {
@@ -137,9 +144,13 @@ export class Run {
     return this.#draining.signal;
   }
 
-  /** A caller has dropped its request. A job does not depend on being awaited, but only a keyed one can do without its request. */
+  /** A caller has dropped its request. A job that has started does not depend on being awaited, but only a keyed one can do without its request. */
   abandon(link, id) {
     if (this.kind === "ability") this.#givenUp.drop();
+    if (!this.key && this.isReturnable) {
+      this.answer(RECALLED);
+      this.stop("cancelled");
+    }
     if (!this.key) return;
     for (const caller of this.#callers) {
       if (caller.link !== link || caller.id !== id) continue;
@@ -197,7 +208,9 @@ export class Run {
       this.#callers.delete(caller);
       caller.cancelStatus?.();
     }
-    if (this.#callers.size === 0 && !this.key) this.stop("cancelled");
+    if (this.#callers.size > 0 || this.key) return;
+    this.onlinger?.();
+    this.stop("cancelled");
   }
 
   /** There is room again: the newest report goes out if it was skipped. */

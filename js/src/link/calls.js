@@ -50,6 +50,9 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
 /** The reasons for which a message ends because there is no link. */
 export const UNLINKED = new Set(["no-route", "peer-gone"]);
 
+/** Milliseconds in which a request counts as delivered at once, unless the round trip is long. */
+const PROMPT = 100;
+
 export class Calls {
   /** @type {Map<string, Call>} */
   #byId = new Map();
@@ -129,10 +132,15 @@ export class Calls {
       job?.requested(id);
       if (job) this.scheduleProbe(job.probeInterval);
       sent?.(id);
+      const promptUntil = timeout === undefined ? Infinity : performance.now() + this.#link.patience(PROMPT);
+      /** @type {number | undefined} */
+      let ackedAt;
       if (timeout !== undefined) {
         call.timer = new Deadline(() => {
           const error = this.#link.errorOf("timeout", { mayHaveRun: this.wasSent(id) });
-          if (job?.timedOut()) return this.drop(id, error);
+          // The peer counts the limit from the arrival, so it could still start a request that was delayed.
+          const isDelayed = type === "request" && !meta.key && (ackedAt ?? performance.now()) > promptUntil;
+          if (job?.timedOut() || isDelayed) return this.drop(id, error);
           this.#sender.outbox.giveUp(id);
           call.reject(error);
         }, timeout);
@@ -140,6 +148,7 @@ export class Calls {
       /** @type {import("../delivery/sender.js").Settle} */
       const settle = (reason, sentTo) => {
         call.isAcked = !reason;
+        if (timeout !== undefined) ackedAt = performance.now();
         call.wasSent = sentTo !== undefined;
         if (sentTo && !call.isGivenBack) job?.transmitted(id, sentTo);
         if (reason) call.lose(reason, !sentTo && UNLINKED.has(reason));

@@ -8,7 +8,7 @@ import { Encoded } from "../wire/cbor.js";
 import { CurrentMessages, describeRequests } from "./current.js";
 import { Departure } from "./departure.js";
 import { LASTING, NOT_ADMITTED, RequestError, describeSizes } from "../base/error.js";
-import { CALL_OPTIONS, checkFields, checkSignal, copyHeaders } from "../base/fields.js";
+import { CALL_OPTIONS, checkFields, checkFlag, checkRequest, copyHeaders } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
 import { Heartbeat } from "../delivery/heartbeat.js";
@@ -39,6 +39,8 @@ const PROBE = 2000;
 const PATIENCE = 3;
 /** The least milliseconds for the response to an unregister, and for a header function. */
 const MIN_RESPONSE_WAIT = 10_000;
+/** How many of those waits an unregister may take while the messages before it move, and the milliseconds between its looks at that. */
+const [FLUSH_WAITS, FLUSH_STEP] = [6, 1000];
 /** Segments with data that make a transfer, so that a stream of occasional items causes no heartbeats. */
 const MIN_TRANSFER = 4;
 /** Milliseconds between the repeats of an unregister. A gateway may lose it, and its ACK timeout ends the link without a replay. */
@@ -48,6 +50,8 @@ const RELAY_WINDOW = 4 << 20;
 const MIN_RELAY_WINDOW = 1 << 10;
 /** The reasons for which a message may end during an outage. */
 const OUTAGES = new Set(["timeout", "peer-gone", "no-route", "session-lost"]);
+/** The built-in abilities that only read, or whose effect a repeat does not change. */
+const REPEATABLE = /^NApp\.(add|batches|enqueue|find|health|history|introduce|jobs|locate|log|members|pause|queues|results)$/;
 /** The option by which a request belongs to an earlier login. */
 const LOGIN = Symbol("login");
 /** The option with a function that converts each value which a request sends: its argument, its items and its signals. */
@@ -148,12 +152,11 @@ export class Link {
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
   async request(name, given = {}, options = {}) {
     try {
-      checkFields("option", options, CALL_OPTIONS);
-      const { timeout, headers, signal, [LOGIN]: login = this.currentLogin, [CONVERT]: convert } = options;
-      checkSignal(signal);
+      checkRequest(options, CALL_OPTIONS);
+      const { timeout, headers, signal, idempotent = REPEATABLE.test(name), [LOGIN]: login = this.currentLogin, [CONVERT]: convert } = options;
       signal?.throwIfAborted();
       const argument = convert ? convert(given) : given;
-      const terms = { timeout, headers: copyHeaders(headers), signal, login };
+      const terms = { timeout, headers: copyHeaders(headers), signal, login, idempotent };
       this.#seek();
       return (await (this.isHolding ? this.#askPatiently(name, argument, terms) : this.ask("ability", name, argument, terms))).payload;
     } catch (error) {
@@ -161,28 +164,26 @@ export class Link {
     }
   }
 
-  #askPatiently(name, argument, { timeout, headers, signal, login }) {
+  #askPatiently(name, argument, { timeout, headers, signal, login, idempotent }) {
     // The caller may change the argument while the request is held.
-    const [payload, options] = [new Encoded(argument), { headers, signal, login }];
+    const [payload, options] = [new Encoded(argument), { headers, signal, login, idempotent }];
     const attempt = (giveBack, left) => this.ask("ability", name, payload, { ...options, timeout: left, giveBack });
     return this.holder.send(attempt, { size: payload.length, timeout, signal, login });
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
   run(name, argument = {}, options = {}) {
-    checkFields("option", options, [...CALL_OPTIONS, "key", "skipRepeats", ...SCHEDULING]);
-    const { key, timeout, skipRepeats, signal, [CONVERT]: convert } = options;
+    checkRequest(options, [...CALL_OPTIONS, "key", "skipRepeats", ...SCHEDULING]);
+    const { key, timeout, skipRepeats, signal, idempotent, [CONVERT]: convert } = options;
     const headers = copyHeaders(options.headers);
-    checkSignal(signal);
     this.#seek();
-    return new Job(this, name, argument, { key, timeout, headers, skipRepeats, signal, convert, scheduling: parseScheduling(options) });
+    return new Job(this, name, argument, { key, timeout, headers, skipRepeats, signal, idempotent, convert, scheduling: parseScheduling(options) });
   }
 
   /** Starts a job with streams: sends it `input`, and returns the iterable of its output. */
   stream(name, argument = {}, options = {}) {
-    checkFields("option", options, ["input", "onuploaded", "timeout", "headers", "signal"]);
+    checkRequest(options, ["input", "onuploaded", "timeout", "headers", "signal"]);
     if (options.onuploaded && typeof options.onuploaded !== "function") throw new TypeError("`onuploaded` must be a function");
-    checkSignal(options.signal);
     const headers = copyHeaders(options.headers);
     this.#seek();
     return new StreamJob(this, name, argument, { ...options, headers, convert: options[CONVERT] });
@@ -190,9 +191,8 @@ export class Link {
 
   /** Follows a value of the app across disconnects and restarts. */
   watch(name, argument = {}, options = {}) {
-    checkFields("option", options, ["timeout", "headers", "signal", "keepTrying"]);
-    if (typeof (options.keepTrying ?? false) !== "boolean") throw new TypeError("`keepTrying` must be a boolean");
-    checkSignal(options.signal);
+    checkRequest(options, ["timeout", "headers", "signal", "keepTrying"]);
+    checkFlag("keepTrying", options.keepTrying);
     const headers = typeof options.headers === "function" ? options.headers : copyHeaders(options.headers);
     this.#seek();
     return new Watch(this, name, argument, { ...options, headers, convert: options[CONVERT] });
@@ -200,18 +200,16 @@ export class Link {
 
   /** Joins a job with a key, or gets its result; starts none. */
   join(name, key, options = {}) {
-    checkFields("option", options, ["timeout", "skipRepeats", "signal"]);
+    checkRequest(options, ["timeout", "skipRepeats", "signal"]);
     const { timeout, skipRepeats, signal, [CONVERT]: convert } = options;
-    checkSignal(signal);
     this.#seek();
     return new Job(this, "NApp.join", name, { key, timeout, skipRepeats, signal, convert });
   }
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
   subscribe(pattern, options = {}) {
-    checkFields("option", options, ["signal"]);
+    checkRequest(options, ["signal"]);
     const signal = options.signal || undefined;
-    checkSignal(signal);
     this.#seek();
     const { responseTimeout, grace } = this.#napp.options;
     const login = this.currentLogin;
@@ -245,17 +243,35 @@ export class Link {
   }
 
   /** Says goodbye: nothing is kept, and the app is not dialled any more. */
-  async disconnect(reason = "no-route") {
+  async disconnect() {
+    if (!(await this.leave("no-route"))) this.#napp.reportUndelivered([this.app]);
+  }
+
+  // What follows is between the parts of this module.
+
+  /**
+   * Unregisters, and drops the link. Resolves with `false` if the app may have missed events (specification, rules 12.5 and 12.6).
+   * @param {string} reason
+   * @param {number} [until] When to stop flushing.
+   */
+  async leave(reason, until = this.flushLimit) {
+    const { outbox } = this.#sender;
     this.#napp.router.leaveHalfOpen(this);
     this.#napp.logins.forgetRegister(this.app);
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
-    if (this.state === "online") await this.#unregister();
+    const hadEvents = this.state !== "dropped" && outbox.hasUnconfirmedEvents;
+    const error = this.state === "online" ? await this.#unregister(until) : undefined;
     this.drop("peer-gone");
     reportDiscarded();
+    // A gateway answers for an app that it has lost.
+    return !hadEvents || (!outbox.hasUnconfirmedEvents && error?.reason !== "no-route");
   }
 
-  // What follows is between the parts of this module.
+  /** When a flush that begins now ends at the latest. */
+  get flushLimit() {
+    return performance.now() + FLUSH_WAITS * this.responseWait;
+  }
 
   get id() {
     return this.#theirs.own;
@@ -612,6 +628,11 @@ export class Link {
     this.#warn("nacp:internal:backlog:warning", "notify-dropped", limit);
   }
 
+  /** The app's jobs that may still be lost without anybody noticing. */
+  get unconfirmed() {
+    return this.#napp.unconfirmed;
+  }
+
   reportUnaccepted(name, key, error) {
     const text = `the job ${JSON.stringify(name)}${key ? ` with the key ${JSON.stringify(key)}` : ""} was not accepted: ${error.message}`;
     this.#napp.warn({ name: "napp:internal:job:warning", reason: "not-accepted", app: this.app, key, error }, text);
@@ -629,11 +650,11 @@ export class Link {
   }
 
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
-  ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack, login } = {}) {
+  ask(kind, target, payload, { key, timeout, headers, job, signal, giveBack, login, idempotent } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
-    // A key makes a request repeatable.
-    const isAtMostOnce = job?.isAtMostOnce || (this.#napp.isAtMostOnce && !meta.key);
+    // A key makes a request repeatable (specification, section 11.3).
+    const isAtMostOnce = job?.isAtMostOnce || !(idempotent || meta.key || this.#napp.hasStrictReplay);
     return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login, isAtMostOnce });
   }
 
@@ -676,7 +697,8 @@ export class Link {
     const message = encode();
     const size = message.bytes.length;
     const settle = onsettled && ((reason, sentTo) => onsettled(reason && this.errorOf(reason, { size }), sentTo));
-    this.#sender.send(message, { settle, steers: parentId, encodeCopy: kind === "abort" ? () => encode().bytes : undefined });
+    const toggle = kind === "pause" || kind === "resume" ? kind : undefined;
+    this.#sender.send(message, { settle, steers: parentId, toggle, encodeCopy: kind === "abort" ? () => encode().bytes : undefined });
   }
 
   unsubscribe(subscription) {
@@ -848,21 +870,33 @@ export class Link {
     if (this.state === "dropped") this.#napp.router.endPause(this);
   }
 
-  async #unregister() {
-    let timer;
+  /** Resolves with the error, unless the app has responded. */
+  async #unregister(until) {
+    const { outbox } = this.#sender;
+    let timer, deadline;
     const repeatLater = (id) => {
       timer = setTimeout(() => {
         repeatLater(id);
-        this.#sender.outbox.repeat(id);
+        outbox.repeat(id);
       }, this.patience(UNREGISTER_INTERVAL));
     };
-    const sent = this.via && this.isNative ? repeatLater : undefined;
-    await this.#calls.start("unregister", {}, { payload: this.#leave(), timeout: this.responseWait, sent }).catch(() => {});
+    const expire = (id) => {
+      const left = Math.min(outbox.lastMovedAt + this.responseWait, until) - performance.now();
+      if (left > 0 && outbox.has(id)) deadline = new Deadline(() => expire(id), Math.min(left, FLUSH_STEP));
+      else this.#calls.withdraw(id, new RequestError("timeout"));
+    };
+    const sent = (id) => {
+      deadline = new Deadline(() => expire(id), this.responseWait);
+      if (this.via && this.isNative) repeatLater(id);
+    };
+    const error = await this.#calls.start("unregister", {}, { payload: this.#stopServing(), sent }).then(() => undefined, (cause) => cause);
     clearTimeout(timer);
+    deadline?.cancel();
+    return error;
   }
 
   /** Stops starting requests, and returns the payload of the unregister. */
-  #leave() {
+  #stopServing() {
     const payload = { link: this.id, started: this.#responder.leave() };
     if (!this.isNative) return {};
     return this.#sender.encode("unregister", {}, payload).bytes.length <= this.#largest ? payload : { link: this.id };
@@ -870,7 +904,9 @@ export class Link {
 
   #unregistered(id, { link, started }) {
     this.control("response", { parentId: id, isOk: true }, {});
-    if (link === undefined || link === this.#theirs.link) this.drop("peer-gone", started);
+    if (link !== undefined && link !== this.#theirs.link) return;
+    this.#sender.outbox.confirmEvents();
+    this.drop("peer-gone", started);
   }
 
   #acknowledged({ parentId, more }, isOnRoute) {

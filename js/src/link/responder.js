@@ -20,7 +20,7 @@ import { parsePayload, parsePeer } from "../wire/validation.js";
  * @property {import("../base/limits.js").Limits} limits
  * @property {unknown} decl
  * @property {boolean} isClosed
- * @property {{ serve(link: Link, request: object): void }} handlers
+ * @property {{ fullDecl?: unknown, serve(link: Link, request: object): void, lingeringOf(source: string): number }} handlers
  */
 
 /**
@@ -98,15 +98,16 @@ export class Responder {
     // It precedes the limits, because it is how a caller at a limit gets below it.
     if (target === ABANDON && kind === "ability") return this.#handleAbandon(id, parseNotice(payload));
     if (this.#hasLeft && target !== "NApp.part" && target !== "NApp.state") return this.respond(id, { ...LEAVING, kind });
-    const open = this.#runs.size + this.#parts.size + this.#sender.outbox.responses;
-    if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
     const { account } = this.#link;
+    const lingering = kind === "ability" && target?.startsWith("NApp.") ? 0 : this.#napp.handlers.lingeringOf(account.source);
+    const open = this.#runs.size + this.#parts.size + this.#sender.outbox.responses + lingering;
+    if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
     if (!account.hasCapacity(size)) {
       return this.refuse(id, { kind, reason: "processor-rejected", limit: "memoryMax", note: account.describeShortage(size) });
     }
     switch (target) {
       case "NApp.introduce":
-        return this.respond(id, { kind, payload: this.#napp.decl });
+        return this.respond(id, { kind, payload: this.#napp.handlers.fullDecl ?? this.#napp.decl });
       case "NApp.declare": {
         const { peer, refusal = "malformed" } = parsePeer({ decl: payload }, this.#napp.limits.maxDeclBytes);
         if (!peer) return this.refuse(id, { kind, reason: refusal });
@@ -234,7 +235,7 @@ export class Responder {
   report(parentId, value, seq, before) {
     this.#sender.outbox.release(before);
     const message = this.#notification(parentId, `nacp:event:${parentId}:process`, value, seq);
-    this.#notify(message, parentId, this.#link.isNative);
+    this.#notify(message, parentId, { isKept: this.#link.isNative });
     return message.id;
   }
 
@@ -287,7 +288,7 @@ export class Responder {
       const message = this.#sender.exceededLimit(0) ? undefined : this.#notification(id, name, payload, seq, listener.pattern);
       const limit = this.#sender.exceededLimit(message?.bytes.length ?? 0);
       if (limit) this.#link.reportDrop(limit);
-      else if (message) this.#notify(message, id);
+      else if (message) this.#notify(message, id, { isEvent: true });
     }
   }
 
@@ -370,10 +371,11 @@ export class Responder {
   /**
    * @param {Outgoing} message
    * @param {string} serves
+   * @param {{ isKept?: boolean, isEvent?: boolean }} how
    */
-  #notify(message, serves, isKept = false) {
+  #notify(message, serves, how) {
     /** @param {string} [reason] */
     const settle = (reason) => reason === "too-large" && this.#link.reportDrop("maxMessageBytes");
-    this.#sender.send(message, { isReliable: false, isKept, serves, settle });
+    this.#sender.send(message, { ...how, isReliable: false, serves, settle });
   }
 }

@@ -24,7 +24,7 @@ import { parsePeer } from "../wire/validation.js";
  * @property {{ handshakeTimeout: number, takeoverProbe: number }} options
  * @property {(link: Link) => object} describe
  * @property {(app: string) => boolean} isDialling
- * @property {import("./dialler.js").Dialler} dialler
+ * @property {{ isTurnedAway(app: string): boolean }} dialler
  */
 
 /** @typedef {import("../../internal.js").App & Host} App */

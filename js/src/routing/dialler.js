@@ -2,7 +2,7 @@
 // Dials the apps that `connect` has named, and dials them again whenever they are lost.
 
 import { isLocal, parseTarget } from "../transport/address.js";
-import { HandshakeRefusal, ProxyDenial, RequestError } from "../base/error.js";
+import { HandshakeRefusal, ProxyDenial, RequestError, declarationError } from "../base/error.js";
 import { Failures } from "./failures.js";
 import { checkFields } from "../base/fields.js";
 import { USUAL_DIAL, bind, register, stepTimeout } from "./registering.js";
@@ -514,8 +514,9 @@ export class Dialler {
     try {
       const request = { address, credentials: { auth, headers }, to: app, payload, share };
       const { answer, early, channel, roundTrip } = await this.#exchange(request, isObsolete);
-      const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
-      const error = refusalOf(answer, app) ?? (refusal && refusalError(refusal));
+      const { maxDeclBytes } = this.#napp.limits;
+      const { peer, refusal } = parsePeer(answer.payload ?? {}, maxDeclBytes);
+      const error = refusalOf(answer, app) ?? (refusal === "limit-reached" ? declarationError(app, maxDeclBytes) : refusal && refusalError(refusal));
       wish.isTurnedAway = error?.reason === "appId-in-use";
       const dropIfOther = () => link.dropIfOtherUser(peer?.user, { isRegistered: true }) || this.#napp.identifyDialled?.(link, addresses);
       if (!error && !isObsolete() && dropIfOther()) {

@@ -8,6 +8,8 @@ const isNode = globalThis.process?.versions?.node !== undefined;
 
 const WEB = /^wss?:\/\//;
 const NO_HEADERS = "a browser cannot send HTTP headers with a WebSocket: use `auth` or a cookie";
+const FORBIDDEN = "; a server without a policy or `admit` refuses clients behind a proxy or under another host name than loopback's, and "
+  + "any server refuses an `Origin` that it does not allow";
 const RESERVED_HEADER = /^(connection|content-length|expect|host|transfer-encoding|upgrade|sec-websocket-.*)$/i;
 /** Common servers refuse requests at about these sizes. */
 const [MAX_HEADERS, MAX_HEADER_BYTES] = [64, 16 << 10];
@@ -93,7 +95,8 @@ export async function dial(address, signal, security = {}) {
     socket.onerror = socket.onclose = (event) => {
       const error = failure?.();
       const message = error?.message || error?.code || event.message;
-      reject(Object.assign(unreachable(address, message ? `: ${message}` : why), lastingCause(error ?? event.error)));
+      const hint = message?.endsWith("response: 403") ? FORBIDDEN : "";
+      reject(Object.assign(unreachable(address, message ? `: ${message}${hint}` : why), lastingCause(error ?? event.error)));
     };
   });
   return Object.assign(new WebChannel(socket, reader), { demote });

@@ -80,6 +80,19 @@ export function decode(bytes, budget = new DecodeBudget()) {
   return value;
 }
 
+/** Returns a text that can be sent, for a message or a log, which must not fail because it was cut inside a character. */
+export function wellFormed(text) {
+  return text.toWellFormed?.() ?? text;
+}
+
+/** Returns the entries of an object. Throws for one that would arrive empty although it has content, such as a promise or an error. */
+export function propertiesOf(object) {
+  const entries = Object.entries(object);
+  const type = entries.length > 0 ? "Object" : Object.prototype.toString.call(object).slice(8, -1);
+  if (type !== "Object") throw new TypeError(`a value of the type ${type} cannot be sent: ${type === "Promise" ? "await" : "convert"} it first`);
+  return entries;
+}
+
 class Writer {
   bytes = new Uint8Array(256);
   view = new DataView(this.bytes.buffer);
@@ -141,6 +154,8 @@ class Writer {
   }
 
   text(text) {
+    // The encoder would replace it. Older browsers lack the method.
+    if (text.isWellFormed?.() === false) throw new TypeError("a string with a lone surrogate cannot be sent: call `toWellFormed()` on it");
     const bytes = textEncoder.encode(text);
     this.string(TEXT, bytes);
   }
@@ -201,9 +216,7 @@ class Writer {
     } else if (typeof value.toJSON === "function") {
       this.value(value.toJSON(), depth);
     } else {
-      const entries = value instanceof Map
-        ? [...value]
-        : Object.entries(value).filter(([, item]) => item !== undefined);
+      const entries = value instanceof Map ? [...value] : propertiesOf(value).filter(([, item]) => item !== undefined);
       this.head(MAP, entries.length);
       for (const [key, item] of entries) {
         this.value(key, depth);

@@ -53,6 +53,13 @@ function isHeaders(value) {
   return isRecord(value) && Object.values(value).every(isString) && isWithin(value, PROTOCOL.maxHeaderBytes);
 }
 
+/** @type {Check} A worker must not ignore a further field, since that would narrow the selection. */
+function isKeyQuery(query) {
+  if (!isRecord(query)) return false;
+  const { key, name = "", stages = [], ...others } = query;
+  return isKey(key) && isString(name) && Array.isArray(stages) && Object.keys(others).length === 0;
+}
+
 /**
  * @param {Record<string, Check>} required
  * @param {Record<string, Check>} optional
@@ -94,6 +101,7 @@ const PAYLOADS = {
   "NApp.attempt": schema({ name: isString, number: isCount }, { key: isString, parts: isCount }),
   "NApp.lease": schema({ leaseMs: isCount }, { release: isKeys, stop: isKeys, list: isBoolean }),
   "NApp.steer": schema({ job: isId, kind: oneOf("normal", "pause", "resume", "abort") }, { reportsEnd: isBoolean }),
+  "NApp.select": schema({ action: oneOf("delete"), query: isKeyQuery }, { isDryRun: isBoolean }),
   "NApp.stream": schema({ name: isString, id: isSafeCount, credit: isSafeCount }),
   "NApp.supersede": schema({ name: isString, key: isKey }),
 };

@@ -1,6 +1,8 @@
 // @ts-check
 // What callers learn of an error that a handler has thrown (specification, sections 8.1 and 20.5).
 
+import { wellFormed } from "../wire/cbor.js";
+
 /** @typedef {{ error: string, kind?: string }} Failure */
 
 /**
@@ -19,7 +21,7 @@ export function describe(error, signal) {
     // A message such as "the job was aborted" would be taken for this job's, too.
     const isAboutRequest = isNested && !interruption && (error.kind !== undefined || error.reason !== "processor-failed");
     const prefix = isAboutRequest ? "a request of the handler failed: " : "";
-    return { error: prefix + String(error?.message ?? error), kind: isOwnKind ? error.kind : interruption };
+    return { error: prefix + wellFormed(String(error?.message ?? error)), kind: isOwnKind ? wellFormed(error.kind) : interruption };
   } catch {
     return { error: "the handler threw a value that cannot be converted to a string", kind: interruption };
   }

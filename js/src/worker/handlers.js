@@ -2,8 +2,10 @@
 
 import { ABANDON } from "../jobs/abandon.js";
 import { Attempts } from "./attempts.js";
+import { wellFormed } from "../wire/cbor.js";
+import { Declaration } from "./declaration.js";
 import { digest } from "./digest.js";
-import { ABORTED, DEADLINE_EXCEEDED, DRAINING, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
+import { ABORTED, DEADLINE_EXCEEDED, DRAINING, EVICTED, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
 import { describe, isInternal } from "./failure.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "../base/limits.js";
@@ -18,6 +20,7 @@ import { fits, parsePayload } from "../wire/validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
 const LOCATED = { active: "active", succeeded: "succeeded", failed: "ended", aborted: "ended" };
+const FINISHED = ["succeeded", "failed", "aborted"];
 
 const KEYED_STREAMS = "a job with streams cannot have a key or run under a hub";
 const NOT_ADMITTED = "the app has not admitted this one, which may only respond to it";
@@ -33,9 +36,12 @@ export class Handlers {
   #keyed;
   #attempts;
   #listing;
+  #declaration;
   #hubLoggedAt = -Infinity;
   /** Handlers that are running or queued. */
   #unfinished = 0;
+  /** Handlers that have outlived their requests, by the consumer that they count against (specification, rule 6.1.10). */
+  #lingering = new Map();
   #isDraining = false;
   #draining = new AbortController();
   /** Conditions that a drain waits for, as `{ isMet, resolve }`. */
@@ -46,7 +52,8 @@ export class Handlers {
     this.#napp = napp;
     this.#attempts = new Attempts(napp, () => this.#checkDrained());
     this.#listing = new Listing();
-    this.#keyed = new KeyedJobs(napp.limits, (limit) => napp.warn({ name: "napp:internal:job:warning", reason: "result-evicted", limit }));
+    this.#declaration = new Declaration(napp.limits.maxDeclBytes);
+    this.#keyed = new KeyedJobs(napp.limits, (warning, text) => napp.warn({ name: "napp:internal:job:warning", ...warning }, text));
   }
 
   add(kind, name, handler, { description = name, atMost }, { hasStreams = false, takesInput = false } = {}) {
@@ -54,9 +61,10 @@ export class Handlers {
     if (atMost !== undefined && !(Number.isInteger(atMost) && atMost > 0 && atMost < 2 ** 32)) {
       throw new RangeError("`atMost` must be a positive 32-bit integer");
     }
+    this.#declaration.set(kind, { name, description, ...(atMost && { atMost }) });
     const slots = this.#tables[kind].get(name)?.slots ?? new Slots();
     slots.resize(atMost ?? Infinity);
-    this.#tables[kind].set(name, { name, handler, description, atMost, slots, hasStreams, takesInput });
+    this.#tables[kind].set(name, { name, handler, slots, hasStreams, takesInput });
   }
 
   /** Refuses new work, and hands back the attempts that have not started. Resolves when all handlers have returned. */
@@ -76,6 +84,11 @@ export class Handlers {
   /** Whether there is a job or an outcome, which a dispatcher or a hub would run again if it could not ask. */
   get hasWork() {
     return this.#keyed.size > 0 || this.#attempts.size > 0 || [...this.#tables.event.values()].some(({ slots }) => slots.isInUse);
+  }
+
+  /** Returns how many handlers of a consumer still run although their requests have ended. */
+  lingeringOf(source) {
+    return this.#lingering.get(source)?.size ?? 0;
   }
 
   get draining() {
@@ -120,13 +133,16 @@ export class Handlers {
   }
 
   get #health() {
-    const { discardedResults } = this.#attempts;
-    return { ...(discardedResults > 0 && { discardedResults }), ...(this.#isDraining && { isDraining: true }) };
+    const [{ discardedResults }, { forgottenKeys }] = [this.#attempts, this.#keyed];
+    return Object.fromEntries(Object.entries({ discardedResults, forgottenKeys, isDraining: this.#isDraining }).filter(([, value]) => value));
   }
 
   get decl() {
-    const declared = (table) => Array.from(table, ([name, { description, atMost }]) => ({ name, description, ...(atMost && { atMost }) }));
-    return { events: declared(this.#tables.event), abilities: declared(this.#tables.ability) };
+    return this.#declaration.announced;
+  }
+
+  get fullDecl() {
+    return this.#declaration.full;
   }
 
   /** Runs the handler of a request, or says that there is none. */
@@ -142,6 +158,8 @@ export class Handlers {
     if (target === "NApp.lease") return this.#lease(link, request);
     if (target === "NApp.jobs") return link.respond(id, { kind, payload: this.#listing.list(link) });
     if (target === "NApp.steer") return this.#control(link, request);
+    const selection = target === "NApp.select" && parsePayload(target, request.payload);
+    if (selection) return link.respond(id, { kind, payload: { applied: this.#deleteKeys(link, selection), skipped: 0, denied: 0 } });
     this.#serveUnkeyed(link, request, target);
   }
 
@@ -159,8 +177,14 @@ export class Handlers {
     const handler = this.#handler(link, request, name);
     if (!handler) return;
     const run = new Run({ ...request, key: undefined }, link);
+    const { source } = link;
     run.join(link, id);
-    this.#work(run, handler, request, (_, outcome) => run.answer(outcome));
+    run.onlinger = () => this.#lingering.set(source, (this.#lingering.get(source) ?? new Set()).add(run));
+    this.#work(run, handler, request, (_, outcome) => {
+      const lingering = this.#lingering.get(source);
+      if (lingering?.delete(run) && lingering.size === 0) this.#lingering.delete(source);
+      run.answer(outcome);
+    });
   }
 
   /** Returns a handler, or responds that there is none for this form of request. */
@@ -215,6 +239,8 @@ export class Handlers {
         return link.respond(id, { kind, isOk: false, whyNotOk: "key-in-use" });
       case "expired":
         return link.respond(id, { ...failure(EXPIRED), kind });
+      case "evicted":
+        return link.respond(id, { ...failure(EVICTED), kind });
       case "not-found":
         return notFound(link, request, `no job \`${name}\` with the key \`${key}\` is known here`);
     }
@@ -265,8 +291,18 @@ export class Handlers {
     const { name, keys } = parsePayload(target, payload) ?? {};
     if (!keys) return link.refuse(id, { kind, reason: "malformed" });
     const [isOffered, scope] = [this.#tables.event.has(name), scopeOf(link.user)];
-    const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get({ scope, name, key })?.state]) || "unknown");
+    const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.stateOf({ scope, name, key })]) || "unknown");
     link.respond(id, { kind, payload: { isAccepting: this.#isAccepting && !this.#keyed.exceededLimit(payerOf(link).source), jobs } });
+  }
+
+  /** Frees a key that has finished, and returns for how many jobs (specification, rule 15.3.15). */
+  #deleteKeys(link, { query: { key, name: given, stages = [] }, isDryRun }) {
+    const scopes = link.isOperator ? [...this.#keyed.scopes] : [scopeOf(link.user)];
+    const names = given === undefined ? [...this.#tables.event.keys()] : [given];
+    const selected = FINISHED.filter((stage) => stages.length === 0 || stages.includes(stage));
+    const jobs = scopes.flatMap((scope) => names.map((name) => ({ scope, name, key }))).filter((job) => selected.includes(this.#keyed.stateOf(job)));
+    if (!isDryRun) for (const job of jobs) this.#keyed.delete(job);
+    return jobs.length;
   }
 
   /** Another worker has taken over the job. */
@@ -304,6 +340,10 @@ export class Handlers {
           stage = "failed";
           return answer("failed", DRAINING);
         }
+      }
+      if (run.hasExpired) {
+        stage = "failed";
+        return answer("failed", failureOf(request, DEADLINE_EXCEEDED));
       }
       const result = hasStreams ? runWithStreams(run, entry, request) : handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
@@ -370,7 +410,7 @@ function notFound(link, request, error) {
 }
 
 function shorten(name) {
-  return name.length > 256 ? `${name.slice(0, 256)}…` : name;
+  return name.length > 256 ? `${wellFormed(name.slice(0, 256))}…` : name;
 }
 
 /** Goes through the steps of a job: each is a report of progress, and a point at which it can be paused or ended. */

@@ -2,17 +2,18 @@
 // A worker's table of keyed jobs and their retained outcomes (specification, section 15.3).
 
 import { DedupWindow, maxBy } from "../base/collections.js";
+import { EvictedKeys } from "./evicted.js";
 import { backgroundTimer } from "../base/timer.js";
 
 /** Milliseconds for which an outcome is retained. */
-const RETENTION = 600_000;
+const RETENTION = 86_400_000;
 /** Submissions that are remembered after their outcome was discarded. */
 const MAX_DISCARDED = 16_384;
 /** Submissions that are remembered for one job. Later callers still join it. */
 const MAX_SUBMISSIONS = 16;
 
 /** @typedef {"unmarked" | "watch" | "join" | "reattach" | "retry" | "resume" | "abort"} Mode `watch` is a request to `NApp.join`. */
-/** @typedef {"start" | "join" | "outcome" | "retain-aborted" | "key-in-use" | "not-found" | "expired"} Decision */
+/** @typedef {"start" | "join" | "outcome" | "retain-aborted" | "key-in-use" | "not-found" | "expired" | "evicted"} Decision */
 
 /** @typedef {{ isOk?: boolean, whyNotOk?: string, payload: import("../wire/cbor.js").Encoded }} Outcome A sealed response. */
 
@@ -29,6 +30,7 @@ const MAX_SUBMISSIONS = 16;
 /**
  * @typedef {object} KeyedJob
  * @property {string} id
+ * @property {JobKey} key
  * @property {"active" | "succeeded" | "failed" | "aborted"} state
  * @property {string} source The consumer that it counts against while it is active.
  * @property {string} share The one that its outcome is charged to.
@@ -37,6 +39,7 @@ const MAX_SUBMISSIONS = 16;
  * @property {string} [digest]
  * @property {import("../jobs/run.js").Run} [run] While it is active.
  * @property {Outcome} [outcome]
+ * @property {number} [until] When the retention of the outcome ends.
  * @property {ReturnType<typeof setTimeout>} [timer]
  */
 
@@ -44,6 +47,9 @@ const MAX_SUBMISSIONS = 16;
 
 /** @type {(key: JobKey) => string} */
 const idOf = ({ scope, name, key }) => `${scope.length}:${scope}${name.length}:${name}${key}`;
+
+/** @type {(count: number) => boolean} The console gets a line whenever a count has doubled. */
+const isPowerOfTwo = (count) => Number.isInteger(Math.log2(count));
 
 /**
  * The decision table of the specification.
@@ -77,16 +83,21 @@ export class KeyedJobs {
   #bytes = 0;
   #isClosed = false;
   #discarded = new DedupWindow(MAX_DISCARDED);
+  #evicted = new EvictedKeys(() => this.#reportForgotten());
+  #evictions = 0;
   #limits;
-  #onevict;
+  #warn;
+
+  /** How many evicted keys were displaced before their time, and can run again. */
+  forgottenKeys = 0;
 
   /**
    * @param {import("../base/limits.js").Limits} limits
-   * @param {(limit: string) => void} onevict Called for each outcome that is discarded before its time.
+   * @param {(warning: { reason: string, limit?: string }, text?: string) => void} warn
    */
-  constructor(limits, onevict) {
+  constructor(limits, warn) {
     this.#limits = limits;
-    this.#onevict = onevict;
+    this.#warn = warn;
   }
 
   /** Unfinished jobs and retained outcomes. */
@@ -108,6 +119,29 @@ export class KeyedJobs {
     return this.#jobs.get(idOf(key));
   }
 
+  /** The scopes that have a key. This takes a pass over all jobs. */
+  get scopes() {
+    return new Set([...Array.from(this.#jobs.values(), ({ key }) => key.scope), ...this.#evicted.scopes]);
+  }
+
+  /**
+   * Returns the state of a key, also if its outcome was evicted.
+   * @param {JobKey} key
+   */
+  stateOf(key) {
+    return this.get(key)?.state ?? (this.#evicted.has(key) ? "succeeded" : undefined);
+  }
+
+  /**
+   * Lets a key that has finished run again.
+   * @param {JobKey} key
+   */
+  delete(key) {
+    const job = this.get(key);
+    if (job) this.#discard(job);
+    else this.#evicted.delete(key);
+  }
+
   /**
    * Decides what a request does, and remembers its submission if it attaches to an existing job.
    * @param {KeyedRequest} request
@@ -116,6 +150,7 @@ export class KeyedJobs {
   decide(request) {
     const { mode, submission } = request;
     const job = this.get(request);
+    if (!job && this.#evicted.has(request)) return "evicted";
     const decision = lookUp(job, request);
     // Behind a gateway, even the first request of a submission can arrive after a later one.
     if (decision === "start") {
@@ -134,11 +169,12 @@ export class KeyedJobs {
    * @param {KeyedJob["run"]} run
    */
   add(request, { source, share }, run) {
-    const { digest, submission } = request;
+    const { scope, name, digest, submission } = request;
+    const key = { scope, name, key: request.key };
     const previous = this.get(request);
     if (previous) this.#discard(previous);
     /** @type {KeyedJob} */
-    const job = { id: idOf(request), state: "active", source, share, submissions: new Set([submission]), isReported: false, digest, run };
+    const job = { id: idOf(key), key, state: "active", source, share, submissions: new Set([submission]), isReported: false, digest, run };
     this.#jobs.set(job.id, job);
     this.#active.set(source, (this.#active.get(source) ?? 0) + 1);
     return job;
@@ -170,7 +206,7 @@ export class KeyedJobs {
     if (this.#jobs.get(job.id) !== job) return;
     this.#deactivate(job);
     const timer = this.#isClosed ? undefined : backgroundTimer(() => this.#discard(job), RETENTION);
-    Object.assign(job, { state, outcome, timer, run: undefined, isReported: state === "aborted" });
+    Object.assign(job, { state, outcome, timer, until: performance.now() + RETENTION, run: undefined, isReported: state === "aborted" });
     this.#account(job, 1);
     while (this.#count > this.#limits.maxResults) this.#evict("maxResults", ({ jobs }) => jobs.size);
     while (this.#count > 1 && this.#bytes > this.#limits.maxResultBytes) this.#evict("maxResultBytes", ({ bytes }) => bytes);
@@ -180,6 +216,7 @@ export class KeyedJobs {
   close() {
     this.#isClosed = true;
     for (const { timer } of this.#jobs.values()) clearTimeout(timer);
+    this.#evicted.close();
   }
 
   /**
@@ -189,7 +226,15 @@ export class KeyedJobs {
   #evict(limit, usage) {
     const [oldest] = maxBy(this.#retained.values(), usage)?.jobs ?? [];
     this.#discard(oldest);
-    this.#onevict(limit);
+    if (oldest.state === "succeeded") this.#evicted.add(oldest.key, oldest.share, Number(oldest.until));
+    if (this.#isClosed) this.#evicted.close();
+    const text = `${++this.#evictions} outcomes were evicted so far, and a repeat of such a success gets \`expired\`: raise \`limits.${limit}\``;
+    this.#warn({ reason: "result-evicted", limit }, isPowerOfTwo(this.#evictions) ? text : undefined);
+  }
+
+  #reportForgotten() {
+    const text = `${++this.forgottenKeys} keys of evicted outcomes were forgotten so far, and can run again: use a hub for so many jobs`;
+    this.#warn({ reason: "key-forgotten" }, isPowerOfTwo(this.forgottenKeys) ? text : undefined);
   }
 
   /** @param {KeyedJob} job */

@@ -1,6 +1,7 @@
 // @ts-check
 // Sends the checkpoints and the log of one attempt to its hub (specification, section 16.3).
 
+import { wellFormed } from "../wire/cbor.js";
 import { MAY_COME_BACK } from "../jobs/signals.js";
 import { Sleeper } from "../base/timer.js";
 
@@ -106,12 +107,12 @@ export class Reporter {
   /** A draft is not repeated. If it fails, its text follows in a numbered report. */
   async #sendDraft() {
     this.#isDrafted = true;
-    const error = await this.#sendOnce({ sequence: this.#sequence, draft: this.#log }, []);
+    const error = await this.#sendOnce({ sequence: this.#sequence, draft: wellFormed(this.#log) }, []);
     if (error) this.#mustCommit = true;
   }
 
   async #sendNumbered() {
-    const header = { sequence: ++this.#sequence, log: this.#log || undefined, skipped: this.#skipped || undefined };
+    const header = { sequence: ++this.#sequence, log: wellFormed(this.#log) || undefined, skipped: this.#skipped || undefined };
     const checkpoint = (this.#inFlight = this.#next);
     clearTimeout(this.#ageTimer);
     [this.#next, this.#log, this.#skipped, this.#mustCommit, this.#ageTimer] = [undefined, "", 0, false, undefined];

@@ -2,7 +2,7 @@
 
 /** Milliseconds that a deadline may be deferred after a suspension (4.3.2). */
 const DEFERRAL = 1000;
-const GOODBYE_TIMEOUT = 10_000;
+const [GOODBYE_TIMEOUT, FLUSH_LIMIT] = [10_000, 60_000];
 /** The longest pause of `connect`, which does not start one that would outlast its timeout. */
 const CONNECT_PAUSE = 1000;
 const TRANSITIONS = { dropped: ["online"], online: ["offline", "dropped"], offline: ["online", "dropped"] };
@@ -13,6 +13,7 @@ export class Oracle {
   #session;
   #peerSession;
   #droppedSessions = new Set();
+  #heardAt = 0;
   #losses = 0;
   #connects = 0;
   #connectFailures = new Set();
@@ -56,6 +57,10 @@ export class Oracle {
   /** The app has given up a connection, a link or a call. */
   gaveUp() {
     this.#expect(!(this.#isTimer && this.#process.hasUnreadInput), "4.6.1: waiting input is read before a deadline is judged");
+  }
+
+  heard() {
+    this.#heardAt = this.#process.now();
   }
 
   sent({ type, meta, payload }) {
@@ -119,7 +124,8 @@ export class Oracle {
     const startedAt = this.#process.now();
     return ({ reason }) => {
       this.#expect(!reason, "4.5.4: a goodbye does not fail");
-      this.#expectWithin(startedAt, GOODBYE_TIMEOUT, "4.5.4: a goodbye ends by its timeout");
+      this.#expectWithin(Math.max(startedAt, this.#heardAt), GOODBYE_TIMEOUT, "4.5.4: a goodbye to a silent app ends by its timeout");
+      this.#expectWithin(startedAt, FLUSH_LIMIT, "12.5: a goodbye ends by the flush limit");
     };
   }
 

@@ -13,7 +13,7 @@ const wait = fc.oneof(record({ time: oneOf(0, 1, 20) }), record({ time: duration
 const step = (weight, kind, fields) => ({ weight, arbitrary: record({ wait, kind: fc.constant(kind), app: oneOf("a", "b"), ...fields }) });
 
 const steps = fc.oneof(
-  step(10, "call", { work: oneOf(0, 0, 100, 2500), timeout: oneOf(undefined, Infinity, 299.5, 3000) }),
+  step(10, "call", { work: oneOf(0, 0, 100, 2500), timeout: oneOf(undefined, Infinity, 299.5, 3000), idempotent: oneOf(false, false, true) }),
   step(2, "run", { work: oneOf(0, 2500), timeout: oneOf(undefined, 3000) }),
   step(2, "subscribe"),
   step(3, "emit"),

@@ -34,8 +34,11 @@ export class Program {
   #start(settings) {
     this.app = new NApp(this.name, { ...settings, subscribers: ["*"] });
     this.app.open = (address, signal) => this.#world.network.dial(this, address, signal);
+    this.app.decode = (bytes, budget) => (this.#oracle.heard(), decode(bytes, budget));
     this.app.ability("work", (argument, { signal }) => {
       this.#oracle.handled(argument);
+      this.expect(argument.idempotent || !this.#world.handled.has(argument.n), "11.3: only an idempotent call runs in two processes");
+      this.#world.handled.add(argument.n);
       return this.#work(argument, signal);
     });
     this.app.job("job", (argument) => {
@@ -92,11 +95,11 @@ export class Program {
     });
   }
 
-  call({ work, timeout }) {
+  call({ work, timeout, idempotent }) {
     if (!this.link) return;
     const n = this.#world.serial();
     const check = this.#oracle.call(this.link, n, timeout);
-    this.#track(`call ${n}`, this.link.request("work", { from: this.#id, n, work }, { timeout }), (outcome) => {
+    this.#track(`call ${n}`, this.link.request("work", { from: this.#id, n, work, idempotent }, { timeout, idempotent }), (outcome) => {
       check(outcome);
       this.lastResult = outcome.value;
     });

@@ -17,6 +17,8 @@ export class World extends Simulator {
   #obstacles;
   #serial = 0;
   #faultsEndAt = 0;
+  /** The numbers of the calls that any process has handled. */
+  handled = new Set();
 
   constructor(plan) {
     super(plan);
