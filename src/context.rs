@@ -276,9 +276,10 @@ impl JobContext {
     /// replayed after a disconnect, and ordered with progress updates. A foreign peer receives a progress update instead.
     /// Each part takes a round trip, so prefer a [stream](crate::stream) unless the job has a key.
     ///
-    /// A keyed job sends one part at a time to all its callers, and waits for a caller if it has none. It does not wait for
-    /// one that is offline while another reads: that caller may see a gap, which [`JobItem`](crate::jobs::JobItem) reports. A
-    /// caller that cannot receive the part gets an error, and the job continues for the others.
+    /// A keyed job sends one part at a time to all its callers. It does not wait for one that is offline while another reads.
+    /// Without a caller it discards the part, once its last one has been gone for 10 s, or 30 s after a restart of the job's
+    /// worker or hub. A caller that misses parts sees a gap, which [`JobItem`](crate::jobs::JobItem) reports. A caller that cannot
+    /// receive the part gets an error, and the job continues for the others.
     ///
     /// # Errors
     ///

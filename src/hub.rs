@@ -7,10 +7,10 @@ mod batch;
 mod requests;
 
 pub use nacp_jobs::{
-    AttemptEnd, AttemptInfo, BatchInfo, BulkAction, HubConfig, HubConfigError, HubJob, HubSchedule,
-    JobLog, JobOptions, JobPage, JobQuery, JobRecord, JobResult, JobSelection, JobStage, QueueInfo,
-    Rate, RateError, Recurrence, ResultPage, ScheduleError, ScheduleInfo, StoreFormat,
-    SubmitReport, WorkerInfo,
+    AttemptEnd, AttemptInfo, BatchInfo, BulkAction, ConfirmError, HubConfig, HubConfigError,
+    HubJob, HubSchedule, JobLog, JobOptions, JobPage, JobQuery, JobRecord, JobResult, JobSelection,
+    JobStage, QueueInfo, Rate, RateError, Recurrence, ResultPage, ScheduleError, ScheduleInfo,
+    StoreFormat, SubmitReport, WorkerInfo,
 };
 
 pub use batch::Submitter;

@@ -43,6 +43,17 @@ test("a batch is submitted, retried and collected", async (t) => {
   assert.equal((await link.status("square", "outside")).stage, "failed");
 });
 
+test("a confirmed dry run changes only the jobs that it has counted", async (t) => {
+  const { link } = await setUp(t);
+  await link.add("square", numbered(1100));
+  const count = await link.select({}, "abort", { dryRun: true });
+  await link.enqueue("square", 0, { key: "new" });
+  await link.select({ key: "k5" }, "abort");
+  const steps = [];
+  assert.deepEqual(await count.confirm({ onprogress: (counts) => steps.push(counts.applied) }), { applied: 1099, skipped: 1, denied: 0 });
+  assert.deepEqual([steps, (await link.status("square", "new")).stage], [[1000, 1099], "queued"]);
+});
+
 test("a selection continues over several steps, and a dry run changes nothing", async (t) => {
   const { link } = await setUp(t);
   await link.add("square", numbered(2100), { batch: "june" });

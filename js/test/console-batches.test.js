@@ -92,6 +92,51 @@ test("bulk actions apply to the filter, after a confirmation with their count", 
   assert.deepEqual((await link.batches()).map(({ name, succeeded, failed }) => [name, succeeded, failed]), [["july", 1, 1]]);
 });
 
+test("a confirmed deletion spares the jobs that have entered the filter since the count", async (t) => {
+  const { target, link } = await setUp(t);
+  await link.add("train", numbered(7, "older"), { batch: "older" });
+  await link.add("train", numbered(22), { batch: "counted" });
+  await link.select({ batch: "counted" }, "abort");
+  const page = await visitConsole(t, target);
+  await press(page, "Delete all…");
+  const dialog = page.getByRole("dialog", { name: "Delete 22 jobs?" });
+  await dialog.waitFor();
+  await link.add("train", numbered(7, "newer"), { batch: "newer" });
+  await link.select({}, "abort");
+  await link.select({ key: "k0" }, "retry");
+  await press(dialog, "Delete");
+  await shows(page.locator("#jobs .outcome"), /^Deleted 21 jobs\. 1 skipped: changed since the count/);
+  assert.deepEqual((await link.batches()).map(({ name, queued, aborted }) => [name, queued, aborted]).sort(), [["counted", 1, 0], ["newer", 0, 7], ["older", 0, 7]]);
+});
+
+test("deleting a batch leaves its shared jobs to the other batch", async (t) => {
+  const { target, link } = await setUp(t);
+  await link.add("train", numbered(2), { batch: "june" });
+  await link.add("train", numbered(3), { batch: "july" });
+  await link.select({}, "abort");
+  const page = await visitConsole(t, target);
+  await page.locator("#batches").getByRole("link", { name: "july" }).click();
+  await lists(page, "#jobs [aria-pressed=true]", ["All 3"]);
+  await shows(page.locator("#jobs .bulk button:enabled"), "Delete all…");
+  await applyToAll(page, "Delete", "1 job");
+  await shows(page.locator("#jobs .outcome"), /^Deleted 1 job\. 2 shared: taken out of this batch, and kept for the others\.$/);
+  assert.deepEqual((await link.batches()).map(({ name, aborted }) => [name, aborted]), [["june", 2]]);
+});
+
+test("it offers no bulk action at a hub that does not list the jobs that it counts", async (t) => {
+  const abilities = {
+    "NApp.queues": () => [],
+    "NApp.history": () => ({ jobs: [] }),
+    "NApp.batches": () => [],
+    "NApp.select": () => ({ applied: 22, skipped: 0, denied: 0 }),
+  };
+  const page = await visitConsole(t, await (await member(t, undefined, "hub", { abilities })).listen("127.0.0.1:0"));
+  await press(page, "Delete all…");
+  const dialog = page.getByRole("dialog", { name: "Delete 22 jobs?" });
+  await shows(dialog, "This hub cannot restrict an action");
+  assert.equal(await dialog.getByRole("button", { name: "Delete" }).isDisabled(), true);
+});
+
 test("it says what its permissions deny", async (t) => {
   const tables = '[hub.jobs.train]\n[hub.jobs.export]\n[apps."*"]\nrun = []\nwatch = ["*"]\ncontrol = ["export"]\n[apps.caller]\nrun = ["*"]';
   const { target, link } = await setUp(t, configuredHub(t, tables));

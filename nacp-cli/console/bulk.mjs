@@ -1,5 +1,5 @@
 // @ts-check
-// Retries, aborts or deletes all jobs that match the filter, after a confirmation that shows their number.
+// Retries, aborts or deletes the jobs that match the filter when they are counted, after a confirmation that shows their number.
 
 import { h } from "./dom.mjs";
 import { messageOf, number, plural } from "./format.mjs";
@@ -57,25 +57,25 @@ export class BulkActions {
     if (!this.#selection || this.#isBusy) return;
     const { hub, filter: shown } = this.#selection;
     const filter = Object.fromEntries(Object.entries({ ...shown, stages: stagesOf(action, shown) }).filter(([, value]) => value !== undefined));
-    if (!(await confirm(hub, filter, action))) return;
+    const apply = await confirm(hub, filter, action);
+    if (!apply) return;
     this.reset();
     this.#isBusy = true;
-    await this.#apply(hub, filter, action);
+    await this.#apply(apply, action);
     this.#isBusy = false;
     this.#onchange();
   }
 
   /**
-   * @param {Link} hub
-   * @param {JobFilter} filter
+   * @param {NonNullable<SelectCounts["confirm"]>} apply
    * @param {Action} action
    */
-  async #apply(hub, filter, { action, done }) {
+  async #apply(apply, { done }) {
     let applied = 0;
     const progress = () => this.#report(`${done} ${plural(applied, "job")} so far…`);
     progress();
     try {
-      const counts = await hub.select(filter, action, { onprogress: (counts) => (({ applied } = counts), progress()) });
+      const counts = await apply({ onprogress: (counts) => (({ applied } = counts), progress()) });
       this.#report(`${done} ${plural(counts.applied, "job")}. ${describeRest(counts)}`.trim(), counts.denied > 0);
     } catch (error) {
       // The hub may have committed a step whose response was lost.
@@ -97,7 +97,7 @@ export class BulkActions {
 const stagesOf = (action, filter) => action.stages.filter((stage) => filter.stages?.includes(stage) ?? true);
 
 /**
- * Shows the count of a dry run, and resolves with whether the user has confirmed the action.
+ * Shows the count of a dry run, and resolves with the function that changes those jobs if the user has confirmed the action.
  * @param {Link} hub
  * @param {JobFilter} filter
  * @param {Action} action
@@ -112,10 +112,14 @@ async function confirm(hub, filter, { action, verb, effect }) {
   document.body.append(dialog);
   dialog.showModal();
   const closed = new AbortController();
+  /** @type {SelectCounts["confirm"]} */
+  let apply;
   hub.select(filter, action, { dryRun: true, signal: closed.signal }).then((counts) => {
-    title.textContent = counts.applied > 0 ? `${verb} ${plural(counts.applied, "job")}?` : `No job to ${action}`;
-    note.textContent = describeRest(counts);
-    proceed.disabled = counts.applied === 0;
+    const hasEffect = counts.applied > 0 || Boolean(counts.shared);
+    apply = counts.confirm;
+    title.textContent = hasEffect ? `${verb} ${plural(counts.applied, "job")}?` : `No job to ${action}`;
+    note.textContent = apply ? describeRest(counts) : "This hub cannot restrict an action to the jobs that it has counted. Upgrade it, or use nacp-cli with --yes.";
+    proceed.disabled = !hasEffect || !apply;
   }, (error) => {
     title.textContent = "Cannot count the jobs";
     note.textContent = messageOf(error);
@@ -123,7 +127,7 @@ async function confirm(hub, filter, { action, verb, effect }) {
   await new Promise((resolve) => (dialog.onclose = resolve));
   closed.abort();
   dialog.remove();
-  return dialog.returnValue === "confirmed";
+  return dialog.returnValue === "confirmed" ? apply : undefined;
 }
 
 /** @param {JobFilter} filter */
@@ -133,9 +137,10 @@ function describeFilter({ stages, name, batch, key }) {
 }
 
 /** @param {SelectCounts} counts */
-function describeRest({ skipped, denied }) {
+function describeRest({ skipped, denied, shared = 0 }) {
   return [
-    skipped > 0 && `${number(skipped)} skipped: already aborted, about to succeed, or impossible to retry.`,
+    shared > 0 && `${number(shared)} shared: taken out of this batch, and kept for the others.`,
+    skipped > shared && `${number(skipped - shared)} skipped: changed since the count, already aborted, about to succeed, or impossible to retry.`,
     denied > 0 && `${number(denied)} denied: this console lacks the permission.`,
   ].filter(Boolean).join(" ");
 }

@@ -88,9 +88,16 @@ impl Hub {
         self.restore_jobs(io, jobs, &mut index.archived.segments);
         self.ledger
             .restore_archive(index.tuning, index.archived.segments);
+        if self.ledger.catalog().unfinished_jobs() > 0 {
+            let last = JobId(self.ledger.store().last_job());
+            self.callers.readers.expect_callers(io, last);
+        }
         let has_outcomes = self.ledger.catalog().next_expiry().is_some();
         for (group, losses) in index.losses {
             self.ledger.restore_losses(io, group, losses);
+        }
+        for (job, key) in index.evicted {
+            self.ledger.restore_key(io, job, key);
         }
         for name in &self.ledger.store().meta.paused {
             tracing::warn!(job = %name, "this queue is paused");

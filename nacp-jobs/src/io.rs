@@ -11,6 +11,7 @@ use nacp_link::{
 };
 use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text};
 
+use crate::calling::submission::Made;
 use crate::effect::Effect;
 use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId, RunId, StreamOwner};
 use crate::wire;
@@ -81,6 +82,8 @@ pub(crate) enum Timer {
     Vacancies,
     Delivery,
     Readers(AppId),
+    /// A caller has had its time to return to a job.
+    Absence,
     Control(JobId),
     Call(CallId),
     Probe(AppId),
@@ -131,6 +134,7 @@ pub(crate) enum HubTimer {
     Control(JobId),
     WriteRetry,
     ReadRetry,
+    Absence,
 }
 
 /// The deadline of one timer, held by its owner.
@@ -305,8 +309,25 @@ impl Io {
             headers: Headers::default(),
         };
         self.send(purpose, |node, now, token| {
-            node.request(now, &request, token)
+            // These only read, or name a state that the other app checks.
+            (node.request(now, &request, token)).inspect(|id| node.set_idempotent(to, id))
         })
+    }
+
+    /// Sends an ability call of the application.
+    #[inline]
+    pub(crate) fn send_call(
+        &mut self,
+        now: Instant,
+        made: Made,
+        request: &Request,
+        token: Token,
+    ) -> Result<MessageId, Refused> {
+        let id = self.node.request_as(now, made.login, request, token)?;
+        if made.is_idempotent {
+            self.node.set_idempotent(&request.to, &id);
+        }
+        Ok(id)
     }
 
     /// Sends a heartbeat, which opens a link behind a gateway and tests an existing one. A failure is ignored.

@@ -24,7 +24,7 @@ mod worker;
 
 #[doc(hidden)]
 pub use calling::holder::HoldError;
-pub use calling::submission::{Placement, Submission};
+pub use calling::submission::{Made, Placement, Submission};
 #[doc(hidden)]
 pub use calling::watcher::Watcher;
 pub use config::Config;
@@ -40,7 +40,7 @@ pub use failure::{Failure, FailureClass};
 #[doc(hidden)]
 pub use hub::HubPage;
 pub use hub::batch::{
-    BatchInfo, BulkAction, JobResult, JobSelection, ResultPage, SubmitReport, Upload,
+    BatchInfo, BulkAction, ConfirmError, JobResult, JobSelection, ResultPage, SubmitReport, Upload,
 };
 pub use hub::rate::{Rate, RateError};
 pub use hub::recurrence::{HubSchedule, Recurrence, ScheduleError};

@@ -14,8 +14,8 @@ use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use batch::{
-    Action, Add, Added, AddedKey, Batches, MAX_ADDED, Pause, ScheduleAction, ScheduleControl,
-    Select, Selected, Submit,
+    Action, Add, Added, AddedKey, Batches, Counted, MAX_ADDED, Pause, ScheduleAction,
+    ScheduleControl, Select, Selected, Submit,
 };
 pub use batch::{batches, pause, pause_schedule, start_schedule};
 use history::{JobQuery, JobStage};

@@ -8,7 +8,7 @@
 //! | [`slots`] | the handlers, with their queues, limits and users |
 //! | [`vacancies`] | the dispatchers that wait for a free slot |
 //! | [`runs`] | what is running, and what waits for a reader |
-//! | [`outcomes`] | retention, uptime and their alarms |
+//! | [`outcomes`] | retention, evicted keys, uptime and their alarms |
 //! | [`store`] | the journal, and what each change writes |
 //! | [`suspects`] | the jobs that may have crashed the process |
 //! | [`hubs`] | each hub's lease, and which job runs each [`attempt`] |
@@ -33,6 +33,7 @@ mod table;
 mod transition;
 mod vacancies;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use nacp_link::{LinkState, RunningId, Settlement};
@@ -43,9 +44,10 @@ use crate::failure;
 use crate::ids::{HandlerId, JobId, ReaderId};
 use crate::io::Io;
 use crate::owner::clock::WallClock;
-use crate::owner::controls::Controls;
+use crate::owner::controls::{Controls, Operator};
 use crate::owner::readers::Readers;
 use hubs::Hubs;
+pub(crate) use inputs::Deletion;
 use job::Job;
 use lifecycle::Lifecycle;
 use outcomes::Outcomes;
@@ -76,6 +78,8 @@ pub(crate) struct Worker {
     /// Whether the store had jobs in [earlier scopes](crate::owner::scope).
     has_earlier_scopes: bool,
     outcomes: Outcomes,
+    /// The deletions that wait for their commit, with their counts.
+    deletions: BTreeMap<JobId, (Operator, usize)>,
     store: Store,
 }
 
@@ -94,6 +98,7 @@ impl Worker {
             hubs: Hubs::default(),
             has_earlier_scopes: false,
             outcomes: Outcomes::new(&config, now),
+            deletions: BTreeMap::new(),
             store: Store::default(),
         }
     }
@@ -118,6 +123,10 @@ impl Worker {
         self.store.error()
     }
 
+    pub(crate) const fn forgotten_keys(&self) -> u64 {
+        self.outcomes.forgotten_keys()
+    }
+
     pub(crate) fn expire(&mut self, io: &mut Io) {
         self.outcomes.expire(io, &self.jobs, &mut self.store);
     }
@@ -134,9 +143,9 @@ impl Worker {
     pub(crate) fn set_wall_clock(&mut self, io: &Io, unix: Duration) {
         let clock = WallClock::new(io.now, unix);
         if clock.micros(io.now).abs_diff(self.clock.micros(io.now)) > MAX_CLOCK_STEP {
-            self.clock = clock;
+            let old = std::mem::replace(&mut self.clock, clock);
             self.outcomes
-                .handle_clock_step(&clock, &self.jobs, &mut self.store);
+                .handle_clock_step([&old, &clock], io.now, &self.jobs, &mut self.store);
         }
     }
 
@@ -199,6 +208,12 @@ impl Worker {
         if state == LinkState::Online {
             return self.readers.unblock(io, app);
         }
+        self.runs
+            .handle_offline(io, &mut self.jobs, &mut self.readers);
+    }
+
+    pub(crate) fn end_absences(&mut self, io: &mut Io) {
+        self.readers.end_absences(io);
         self.runs
             .handle_offline(io, &mut self.jobs, &mut self.readers);
     }

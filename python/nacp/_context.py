@@ -133,7 +133,7 @@ class JobContext(_JobBase):
         self._backend.ask("checkpoint", encode(state, "checkpoint"))
 
     def part(self, value: object) -> None:
-        """Sends a partial result, and waits until a caller has read it. Unlike progress, it is not lost."""
+        """Sends a partial result, and waits until a caller has read it. A job without a caller discards it."""
         self._backend.ask("part", encode(value, "part"))
 
     def receive(self, timeout: float | None = None) -> Any:

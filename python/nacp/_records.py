@@ -163,7 +163,7 @@ class Selected:
     """What a bulk action has done, or would do in a dry run."""
 
     applied: int
-    #: The jobs that it could not change, such as those that were already aborted.
+    #: The jobs that it could not change, such as those that were already aborted, or that another batch keeps.
     skipped: int
     #: The jobs that this app may not change.
     denied: int

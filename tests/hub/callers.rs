@@ -16,6 +16,7 @@ in_each_topology! {
     the_least_loaded_worker_is_chosen,
     headers_progress_and_input_pass_through,
     parts_wait_for_the_reader_and_keep_their_numbers_across_attempts,
+    a_part_waits_for_no_caller_that_has_never_come,
     a_drain_waits_for_a_result_behind_the_parts_of_a_caller_that_is_briefly_offline,
     a_pause_reaches_the_worker_and_survives_a_restart,
     a_paused_job_gets_no_new_attempt,
@@ -195,6 +196,22 @@ async fn parts_wait_for_the_reader_and_keep_their_numbers_across_attempts(
     Ok(())
 }
 
+async fn a_part_waits_for_no_caller_that_has_never_come(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    cluster.worker("a").await;
+    caller.enqueue("hub", "work", "k", "k").await?;
+    let attempt = cluster.attempt(1).await;
+    within(1, attempt.part(&0)).await?;
+    let mut job = caller.join("hub", "work", "k").await?;
+    job.accepted().await?;
+    let (sent, part) = tokio::join!(within(1, attempt.part(&1)), within(1, job.next()));
+    assert_eq!(
+        part.map(|it| (it.part_number, it.missed)),
+        Some((Some(1), Some(1)))
+    );
+    Ok(sent?)
+}
+
 async fn a_drain_waits_for_a_result_behind_the_parts_of_a_caller_that_is_briefly_offline(
     cluster: &mut Cluster,
 ) -> Outcome {
@@ -210,7 +227,7 @@ async fn a_drain_waits_for_a_result_behind_the_parts_of_a_caller_that_is_briefly
     let mut draining = Box::pin(hub.drain(Duration::from_secs(60)));
     waits(5, &mut draining).await;
     cluster.network.heal("caller");
-    let (outcome, ()) = tokio::join!(within(5, result(absent)), within(5, draining));
+    let (outcome, _) = tokio::join!(within(5, result(absent)), within(5, draining));
     assert_eq!(outcome?, "done");
     Ok(())
 }

@@ -12,6 +12,7 @@ in_each_topology! {
     a_failover_reports_repeats_from_the_first_part,
     an_absent_reader_does_not_stall_the_job_and_catches_up,
     a_dropped_handle_does_not_stall_the_job,
+    a_job_whose_caller_has_left_finishes,
     a_reader_of_a_retained_result_learns_that_it_missed_all_parts,
 }
 
@@ -132,6 +133,17 @@ async fn a_dropped_handle_does_not_stall_the_job(cluster: &mut Cluster) -> Outco
     pass(1.5).await;
     drop(unread);
     assert_eq!(timeout(secs(30), present).await??, received(1..=30));
+    Ok(())
+}
+
+async fn a_job_whose_caller_has_left_finishes(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.pair().await;
+    let job = submit(&caller, STREAM).await;
+    job.accepted().await?;
+    caller.terminate().await;
+    pass(45.0).await;
+    let later = read(submit(&cluster.caller("other").await, STREAM).await).await;
+    assert_eq!((later.values, later.missed), (vec![], 30));
     Ok(())
 }
 

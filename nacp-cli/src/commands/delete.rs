@@ -14,8 +14,10 @@ Examples:
   nacp-cli delete --batch june --yes             the finished jobs of a batch
   nacp-cli delete --name train --failed --dry-run
 
-This needs a hub. It removes the jobs with their outcomes and logs, so that
-their keys can run again. Unfinished jobs remain: abort them first. A selection
+It removes the jobs with their outcomes and logs, so that their keys can run
+again, also if the outcomes have been evicted. A selection needs a hub; a
+worker deletes by key. Unfinished jobs remain: abort them first. With
+--batch, a job that another batch has too only leaves this one. A selection
 needs --yes or a confirmation. The exit code is 1 if a job was denied.";
 
 /// Delete finished jobs

@@ -45,8 +45,9 @@ a job's key and the permission to run it suffice. Other implementations need the
 full request id, and do not report the effect.
 
 Without a job, --batch, --name and --stage select jobs of a hub. A selection
-needs --yes or a confirmation, and does not wait for running jobs to stop. The
-exit code is 1 if a job was denied.";
+needs --yes or a confirmation, and does not wait for running jobs to stop. With
+--batch, a job that another batch has too only leaves this one. The exit code
+is 1 if a job was denied.";
 
 /// Abort a job, or a selection of jobs
 #[derive(Debug, Clone, Args)]

@@ -177,6 +177,45 @@ fn a_table_is_known_by_its_name_unless_it_is_json_or_lines() {
 }
 
 #[test]
+fn a_doubtful_table_submits_nothing_until_an_option_settles_it() {
+    let farm = Farm::new();
+    for (text, doubt, options, expected) in [
+        (
+            "ann,17\n",
+            "line 1: this could be the header",
+            "--columns a,b",
+            json!([{"a": "ann", "b": "17"}]),
+        ),
+        (
+            "Stadt\nUlm\n",
+            "line 1: this could be the header",
+            "--header",
+            json!([{"Stadt": "Ulm"}]),
+        ),
+        (
+            "Ort\nUlm\n",
+            "line 1: this could be the header",
+            "--input csv --job-key {Ort}",
+            json!([{"Ort": "Ulm"}]),
+        ),
+        (
+            "a,n\nx,1\nSum,1\n",
+            "line 3: this could be totals",
+            "--all-rows",
+            json!([{"a": "x", "n": "1"}, {"a": "Sum", "n": "1"}]),
+        ),
+    ] {
+        let batch = format!("b{}", text.len());
+        let refused = submit(&farm, text, &format!("--input csv --batch {batch}"));
+        let (code, message) = error(&refused);
+        assert!(code == 2 && message.contains(doubt), "{refused:?}");
+        let settled = submit(&farm, text, &format!("{options} --batch {batch}"));
+        assert_eq!(settled.code, 0, "{settled:?}");
+        assert_eq!(arguments(&farm, &batch), expected);
+    }
+}
+
+#[test]
 fn a_title_is_skipped_with_a_warning_even_when_quiet() {
     let farm = Farm::new();
     let run = submit(
@@ -206,7 +245,7 @@ fn a_key_that_no_column_fills_names_the_header() {
              a field's name may have only letters, digits, `_` and `-`",
         ),
     ] {
-        let run = submit(&farm, text, &format!("--input csv --job-key {key}"));
+        let run = submit(&farm, text, &format!("--all-rows --job-key {key}"));
         let message = format!("in, {problem}; nothing was submitted");
         assert_eq!(error(&run), (2, &*message));
     }
@@ -373,6 +412,39 @@ fn a_selection_needs_consent_and_changes_only_its_jobs() {
     }
     assert_eq!(farm.ok("delete a"), "deleted train a\n");
     assert_eq!(farm.ok("retry --stage aborted -y"), "queued 1 job\n");
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
+fn consent_covers_only_the_jobs_that_were_counted() {
+    let farm = Farm::new();
+    submit(&farm, "a\nb\n", "--lines --job-key {line} --batch b");
+    farm.ok("abort b");
+    let mut terminal = Terminal::start(&["delete", &farm.target, "--batch", "b"]);
+    terminal.wait_for("delete 1 job? [y/N]");
+    submit(&farm, "c\n", "--lines --job-key {line} --batch b");
+    assert_eq!(farm.ok("abort --batch b -y"), "aborted 2 jobs\n");
+    terminal.press("y\n");
+    assert_eq!(terminal.finish().0, 0);
+    assert_eq!(queue(&farm)["aborted"], 2);
+}
+
+#[test]
+fn a_batch_leaves_its_shared_jobs_to_the_other() {
+    let farm = Farm::new();
+    submit(&farm, "a\nb\n", "--lines --job-key {line} --batch june");
+    submit(&farm, "b\nc\n", "--lines --job-key {line} --batch july");
+    assert_eq!(
+        farm.ok("abort --batch july -y"),
+        "aborted 1 job, 1 left to other batches\n"
+    );
+    submit(&farm, "b\nc\n", "--lines --job-key {line} --batch july");
+    assert_eq!(farm.ok("abort --name train -y"), "aborted 2 jobs\n");
+    assert_eq!(
+        farm.ok("delete --batch july -y"),
+        "deleted 1 job, 1 left to other batches\n"
+    );
+    assert_eq!(farm.ok("delete --batch june -y"), "deleted 2 jobs\n");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::decision::Evidence;
 use crate::directory;
 use crate::effect::Effect;
 use crate::ids::CallId;
-use crate::io::{Io, Purpose, Timer, consumed};
+use crate::io::{HubTimer, Io, Purpose, Timer, consumed};
 use crate::worker::Worker;
 
 /// A timer that is so late means that the process was suspended.
@@ -130,6 +130,10 @@ impl Endpoint {
             // Both advance after any timer.
             Timer::Vacancies | Timer::Delivery => {}
             Timer::Readers(app) => self.handle_room(&app),
+            Timer::Absence => {
+                self.with_worker(Worker::end_absences);
+                self.fire(Timer::Hub(HubTimer::Absence));
+            }
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
             Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),
             Timer::Hub(timer) => {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::failure::Failure;
 use crate::owner::record::is_default;
 use crate::wire::history::JobRecord;
-pub use selection::{BulkAction, JobSelection};
+pub use selection::{BulkAction, ConfirmError, JobSelection};
 pub use upload::{SubmitReport, Upload};
 
 /// The retained jobs of one batch that have one job name.
@@ -37,7 +37,7 @@ pub struct BatchInfo {
     pub aborted: u64,
     /// When the oldest of them was submitted, in milliseconds since 1970.
     pub submitted_at: u64,
-    /// Jobs that have expired, been evicted or left for later batches, and are in none of the other counts. Submitting them to
+    /// Jobs that have expired, been evicted or left for other batches, and are in none of the other counts. Submitting them to
     /// the batch again lowers it, if there are at most 4096.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lost: u64,

@@ -27,6 +27,8 @@ pub(crate) trait HubInputs: Debug + Send + Sync {
 
     fn store_error(&self) -> Option<&str>;
 
+    fn forgotten_keys(&self) -> u64;
+
     /// Returns whether a shutdown must wait for the store.
     fn is_finishing(&self) -> bool;
 
@@ -107,6 +109,10 @@ impl HubInputs for Hub {
 
     fn store_error(&self) -> Option<&str> {
         self.ledger.store().any_error()
+    }
+
+    fn forgotten_keys(&self) -> u64 {
+        self.ledger.forgotten_keys()
     }
 
     fn is_finishing(&self) -> bool {
@@ -237,7 +243,9 @@ impl HubInputs for Hub {
                 from,
                 signal,
             } => return self.handle_signal(io, running, from, signal),
-            Event::Cancelled { running, reason } => return self.handle_cancelled(running, *reason),
+            Event::Cancelled { running, reason } => {
+                return self.handle_cancelled(io, running, *reason);
+            }
             Event::Abandoned { running, .. } => return self.handle_abandoned(io, running),
             Event::Process { token, payload, .. } => {
                 return attempt_of(io, *token)
@@ -324,6 +332,11 @@ impl HubInputs for Hub {
             HubTimer::Worker(app) => self.placement.end_delay(&app),
             HubTimer::Positions(name) => self.ledger.unthrottle(name),
             HubTimer::Control(id) => self.callers.complete_controls(io, &self.ledger, id),
+            HubTimer::Absence => {
+                self.callers.readers.end_absences(io);
+                self.placement
+                    .relay_all_parts(io, &self.ledger, &mut self.callers);
+            }
             HubTimer::WriteRetry => self.ledger.retry_write(),
             HubTimer::ReadRetry => self.ledger.retry_read(),
         }

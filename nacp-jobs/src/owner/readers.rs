@@ -2,6 +2,8 @@
 //!
 //! A reader outlives its job until it has received the remaining parts and the response.
 
+mod absences;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hashbrown::HashMap;
@@ -14,6 +16,7 @@ use crate::failure;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
 use crate::wire::{self, Status, encode};
+use absences::Absences;
 
 /// What may wait for a reader that is offline or only watches.
 const MAX_ITEMS: usize = 64;
@@ -68,6 +71,11 @@ impl Reader {
     /// Returns whether a handler waits for it. It must not wait for a bystander, or a caller that may never return.
     fn sets_pace(&self, io: &Io) -> bool {
         !self.is_keyed() || (io.is_online(&self.from) && !self.status.is_read_only)
+    }
+
+    /// Returns whether a part that nobody has consumed waits for it.
+    fn is_caller(&self) -> bool {
+        !self.status.is_read_only || self.status.is_created == Some(true)
     }
 
     /// Returns the part number that the caller must learn before anything else is sent.
@@ -141,6 +149,7 @@ pub(crate) struct Readers {
     blocked: BTreeSet<(AppId, ReaderId)>,
     due: BTreeSet<ReaderId>,
     receipts: VecDeque<Receipt>,
+    absences: Absences,
 }
 
 impl Readers {
@@ -191,6 +200,32 @@ impl Readers {
             .map(|(item, _)| (reader.job, item.token, Err(reason)));
         self.receipts.extend(lost);
         Some(reader)
+    }
+
+    /// Detaches a reader whose link has ended. Its caller may resubmit.
+    pub(crate) fn lose(&mut self, io: &mut Io, id: ReaderId, reason: Undelivered) {
+        if let Some(reader) = self.detach(id, reason)
+            && reader.is_keyed()
+            && reader.is_caller()
+            && reader.ending.is_none()
+        {
+            self.absences.note_loss(io, reader.job);
+        }
+    }
+
+    /// Expects the callers of the jobs up to `last`, which have been restored.
+    pub(crate) fn expect_callers(&mut self, io: &mut Io, last: JobId) {
+        self.absences.note_restart(io, last);
+    }
+
+    /// Stops expecting the callers that are overdue. The parts that have waited for them may then continue.
+    pub(crate) fn end_absences(&mut self, io: &Io) {
+        self.absences.expire(io.now);
+    }
+
+    /// Returns whether a job has a caller, or one may be about to return.
+    pub(crate) fn has_caller(&self, job: JobId) -> bool {
+        self.absences.contains(job) || self.of(job).any(|(_, reader)| reader.is_caller())
     }
 
     /// Responds to one reader at once, whatever it was still to be sent.
@@ -425,7 +460,7 @@ impl Readers {
             Err(_) | Ok(()) if !reader.is_keyed() || item.number.is_none() => {}
             // The link is closing. The caller will resubmit, so it must not receive an error.
             Err(Undelivered::PeerGone | Undelivered::SessionLost | Undelivered::Terminated) => {
-                self.detach(id, Undelivered::Discarded);
+                self.lose(io, id, Undelivered::Discarded);
             }
             Err(reason) => {
                 let error = format!("a part of the result was not delivered: {reason}");

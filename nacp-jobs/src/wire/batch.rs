@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::options::JobOptions;
 use super::{Mode, encode};
+use crate::owner::record::is_default;
 
 /// The most jobs in one [`ADD`](super::ADD).
 pub(crate) const MAX_ADDED: usize = 1000;
@@ -79,9 +80,50 @@ pub(crate) struct Select {
     pub(crate) from_start: bool,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_dry_run: bool,
-    /// The job numbers that remain, from the first to before the second.
+    /// What remains, from the first to before the second: job numbers, or positions in `counted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) range: Option<[u64; 2]>,
+    /// Restricts the step to these jobs. A hub that does not know the field refuses the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) counted: Option<Counted>,
+}
+
+/// The jobs that one step of a dry run would change, in their order. The client holds them, so an open question costs the hub nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Counted {
+    /// The run of the hub. After a crash or a restore, the next may give the same numbers to other jobs.
+    pub(crate) run: u64,
+    #[serde(with = "differences")]
+    pub(crate) jobs: Vec<u64>,
+    /// Those that would only leave the query's batch.
+    #[serde(with = "differences")]
+    pub(crate) shared: Vec<u64>,
+}
+
+/// Each number as its difference from the previous one, which usually takes one byte.
+mod differences {
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(
+        numbers: &[u64],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        let mut last = 0;
+        let difference = |it: &u64| it.wrapping_sub(std::mem::replace(&mut last, *it));
+        serializer.collect_seq(numbers.iter().map(difference).map(u64::cast_signed))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<u64>, D::Error> {
+        let differences = Vec::<i64>::deserialize(deserializer)?.into_iter();
+        let sums = differences.scan(0_u64, |sum, it| {
+            *sum = sum.wrapping_add_signed(it);
+            Some(*sum)
+        });
+        Ok(sums.collect())
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +132,11 @@ pub(crate) struct Selected {
     pub(crate) applied: u64,
     pub(crate) skipped: u64,
     pub(crate) denied: u64,
+    /// The skipped jobs that have left the query's batch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) shared: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) counted: Option<Counted>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) range: Option<[u64; 2]>,
     #[serde(default, skip_serializing_if = "Not::not")]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use nacp_link::{Refused, Tell, Token, Undelivered};
+use nacp_link::{HandlerCharge, Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
 
 use super::attempt::Attempt;
@@ -45,6 +45,8 @@ struct Run {
     unconfirmed: Option<u64>,
     /// Items behind the current one.
     waiting: VecDeque<Output>,
+    /// Counts it against its caller's limits once its request has ended.
+    lingering: Option<HandlerCharge>,
 }
 
 impl Run {
@@ -75,10 +77,16 @@ impl Runs {
             current: None,
             unconfirmed: None,
             waiting: VecDeque::new(),
+            lingering: None,
         };
         self.runs.insert(run, state);
         job.detail().run = Some(run);
         job.detail().next_part = job.header.parts;
+        let mut headers = job.header.headers.clone();
+        // The handler may have changed since the argument was written (specification, 15.1.3).
+        if job.is_restored || job.checkpoint().is_some() {
+            nacp_proto::UnknownFields::Ignore.set_in(&mut headers);
+        }
         io.emit(Effect::Start(Box::new(Start {
             run,
             handler,
@@ -91,7 +99,7 @@ impl Runs {
             attempt: job.attempt().map_or(1, Attempt::number),
             from: job.header.from.clone(),
             request: job.header.id.clone(),
-            headers: job.header.headers.clone(),
+            headers,
             deadline: job.deadline,
             // Only a keyed job can start again.
             argument: if job.key.is_some() {
@@ -106,6 +114,16 @@ impl Runs {
             charge: job.charge.clone(),
             opening: job.detail().opening.take(),
         })));
+    }
+
+    /// Keeps a job's handler counted against its caller's limits. Call it before the request ends (specification, 6.1.10).
+    pub(super) fn linger(&mut self, io: &mut Io, id: JobId, jobs: &JobTable, readers: &Readers) {
+        if let Some(job) = jobs.get(id)
+            && let Some(run) = job.run().and_then(|run| self.runs.get_mut(&run))
+            && let Some((_, reader)) = readers.of(id).next()
+        {
+            run.lingering = io.node.charge_handler(&reader.running, &job.header.headers);
+        }
     }
 
     /// Forgets a run that has returned. Returns the handler whose slot it held.
@@ -283,7 +301,9 @@ impl Runs {
                     }
                     (true, None, _) => Ok(()),
                     (true, Some(_), Err(_)) if run.interrupted.is_none() => {
-                        if !job.has_optional_parts() {
+                        // For an attempt, the hub knows whether there is a caller.
+                        let has_caller = job.attempt().is_some() || readers.has_caller(run.job);
+                        if has_caller && !job.has_optional_parts() {
                             return;
                         }
                         Ok(())

@@ -3,8 +3,11 @@
 mod balancing;
 mod clocks;
 mod dispatching;
+mod evictions;
 mod formats;
 mod outages;
+mod parts;
+mod repeats;
 mod reservations;
 mod statuses;
 mod workers;

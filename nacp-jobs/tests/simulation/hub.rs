@@ -5,6 +5,7 @@ mod batches;
 mod bursts;
 mod controls;
 mod empty;
+mod evictions;
 mod fairness;
 mod format;
 mod generate;
@@ -16,6 +17,7 @@ mod retention;
 mod rewinds;
 mod rig;
 mod scheduling;
+mod selections;
 mod sharing;
 mod twins;
 
@@ -75,7 +77,7 @@ pub(crate) struct Stored {
     #[serde(skip)]
     result: Option<usize>,
     #[serde(skip)]
-    log: String,
+    pub(crate) log: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -135,6 +137,11 @@ impl Stored {
             self.stage = JobStage::Queued;
         }
         self
+    }
+
+    /// Returns whether another call has repeated the job since it was stored as `before` (16.1.11).
+    fn repeats(&self, before: &Self) -> bool {
+        before.stage.is_finished() && self.call.is_some() && self.call != before.call
     }
 
     /// Returns the number of the attempt that may be running.

@@ -6,9 +6,9 @@ use nacp::hub::{BulkAction, JobQuery, JobRecord, JobSelection, JobStage};
 use serde::Serialize;
 
 use super::batch::jobs;
-use super::history::{FINISHED, History, NO_SUCH_JOB, UNFINISHED};
+use super::history::{FINISHED, History, NO_SUCH_JOB, UNFINISHED, lacks_history};
 use super::lookup::JobArgs;
-use super::{connect_native, scheduling, title};
+use super::{connect_native, no_such_job, scheduling, title};
 use crate::client::dial::{Plan, Session};
 use crate::client::options::DialArgs;
 use crate::client::target::Target;
@@ -227,6 +227,7 @@ struct Applied {
     applied: u64,
     skipped: u64,
     denied: u64,
+    shared: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     delayed: Option<u64>,
 }
@@ -272,33 +273,26 @@ pub(crate) async fn run(
             follows: false,
         };
         progress.app = Some(history.app.as_str().to_owned());
-        if let Some(job) = job {
-            progress.single = Some(narrow(&history, &verb, job, &mut query).await?);
-        } else {
-            args.selector.check(&history).await?;
-        }
-        let selection = JobSelection::new(&query, action);
-        let mut is_dry = args.dry_run;
-        if must_ask {
-            let mut count = selection.clone().dry_run();
-            apply(&history, &mut count).await?;
-            // Jobs that match a moment later have not been confirmed.
-            is_dry = count.applied() == 0;
-            let question = format!("{} {}{}?", verb.present, jobs(count.applied()), verb.suffix);
-            if !is_dry && !confirm(&question).await {
-                let mut failure = Failure::interrupted(verb.command);
-                failure.message = "cancelled; nothing was changed".to_owned();
-                return Err(failure);
-            }
-        }
-        let selection = if is_dry {
-            selection.dry_run()
-        } else {
-            selection
+        let found = match job {
+            Some(job) => narrow(&history, &verb, job, &mut query).await.map(Some),
+            None => args.selector.check(&history).await.map(|()| None),
         };
+        match found {
+            Err(failure) if action == BulkAction::Delete => {
+                query.key = job.map(str::to_owned);
+                check_unlisted(&history, &query, args.yes, failure).await?;
+            }
+            found => progress.single = found?,
+        }
+        let mut selection = JobSelection::new(&query, action);
+        if args.dry_run {
+            selection = selection.dry_run();
+        } else if must_ask {
+            selection = ask(&history, &verb, selection).await?;
+        }
         let selection = progress.selection.insert(selection);
         apply(&history, selection).await?;
-        if matches!(action, BulkAction::Retry | BulkAction::RetryFromStart) && !is_dry {
+        if matches!(action, BulkAction::Retry | BulkAction::RetryFromStart) && !args.dry_run {
             progress.delayed = count_delayed(&history, &query, selection.applied()).await;
         }
         if matches!(action, BulkAction::Delete) && job.is_none() {
@@ -308,6 +302,62 @@ pub(crate) async fn run(
     });
     let ended = ended.await;
     progress.report(&verb, args.dry_run, ended, output)
+}
+
+/// Returns the `failure` of a lookup, unless the query can delete what no list shows: evicted keys, or a worker's outcomes.
+async fn check_unlisted(
+    history: &History<'_>,
+    query: &JobQuery,
+    is_confirmed: bool,
+    failure: Failure,
+) -> Result<(), Failure> {
+    let is_unknown = matches!(&*failure.reason, NO_SUCH_JOB | "no-such-batch");
+    let mut count = JobSelection::new(query, BulkAction::Delete).dry_run();
+    if !(is_unknown || lacks_history(&failure)) || apply(history, &mut count).await.is_err() {
+        return Err(failure);
+    }
+    match (count.applied(), &query.key) {
+        (0, Some(key)) if !is_unknown => {
+            Err(no_such_job("delete", &history.app, "finished job", key))
+        }
+        (0, _) => Err(failure),
+        (count @ 2.., Some(key)) if !is_confirmed => {
+            let message = format!("{} have the key {}", jobs(count), escaped(key));
+            let failure = Failure::new(Exit::SaidNo, "delete", "ambiguous", message);
+            Err(failure.hint("choose one with --name, or delete them all with --yes"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Counts the jobs of a selection and asks for consent. Returns the selection of only those.
+async fn ask(
+    history: &History<'_>,
+    verb: &Verb,
+    selection: JobSelection,
+) -> Result<JobSelection, Failure> {
+    let mut count = selection.dry_run();
+    apply(history, &mut count).await?;
+    let confirmed = count.confirm().map_err(|error| {
+        let failure = Failure::new(
+            Exit::SaidNo,
+            verb.command,
+            "processor-rejected",
+            error.to_string(),
+        );
+        failure.hint("--yes changes the jobs that match at that moment, without a count")
+    })?;
+    let mut question = format!("{} {}{}", verb.present, jobs(count.applied()), verb.suffix);
+    if count.shared() > 0 {
+        let shared = jobs(count.shared());
+        question += &format!(", and leave {shared} to other batches");
+    }
+    if (count.applied() > 0 || count.shared() > 0) && !confirm(&(question + "?")).await {
+        let mut failure = Failure::interrupted(verb.command);
+        "cancelled; nothing was changed".clone_into(&mut failure.message);
+        return Err(failure);
+    }
+    Ok(confirmed)
 }
 
 /// Returns 0 if the hub cannot count, as with a full store, which must not fail the deletion that makes room.
@@ -398,7 +448,12 @@ impl Progress {
             true => format!("would {} {subject}", verb.present),
             false => format!("{} {subject}", verb.past),
         };
-        for (count, word) in [(skipped, "skipped"), (denied, "denied")] {
+        let shared = selection.shared();
+        for (count, word) in [
+            (shared, "left to other batches"),
+            (skipped.saturating_sub(shared), "skipped"),
+            (denied, "denied"),
+        ] {
             if count > 0 {
                 summary += &format!(", {count} {word}");
             }
@@ -448,6 +503,7 @@ impl Progress {
             applied,
             skipped,
             denied,
+            shared,
             delayed: self.delayed,
         };
         output.document(verb.command, document, failure.as_ref())?;

@@ -242,16 +242,14 @@ impl Batches {
         named.filter(move |it| it.1 != *scope && scope::includes(it.1.as_ref(), scope.as_ref()))
     }
 
-    /// As [`is_awaited`](Self::is_awaited), or a job would wait again after a crash.
-    pub(in crate::hub) fn is_awaited_in_store(&self, record: &Record) -> bool {
-        let has_released = |batch: &Text| {
-            let own = (batch.clone(), record.scope.clone());
-            self.heirs(&own).chain([&own]).any(|scoped| {
+    /// Returns whether a job waits for this batch, or would again after a crash.
+    pub(in crate::hub) fn is_awaited_in_store(&self, batch: &str, scope: Option<&Text>) -> bool {
+        let own = (Text::new(batch), scope.cloned());
+        self.is_waited_for(&own)
+            || self.heirs(&own).chain([&own]).any(|scoped| {
                 let at = |id| (scoped.clone(), JobId(id));
                 self.released.range(at(0)..=at(u64::MAX)).next().is_some()
             })
-        };
-        self.is_awaited(record) || record.batches().iter().any(has_released)
     }
 
     /// Returns whether a job waits for this batch, or would after a retry.

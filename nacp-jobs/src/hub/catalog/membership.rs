@@ -3,9 +3,9 @@
 use nacp_proto::Text;
 
 use super::losses::Standing;
-use super::stub::hash_job_key;
 use super::{Catalog, Departure, Group, Outline, groups_of, outline};
 use crate::ids::JobId;
+use crate::owner::hash::hash_job_key;
 
 impl Catalog {
     /// Replaces a job's batches. Returns those that it leaves, which have lost it.
@@ -15,6 +15,14 @@ impl Catalog {
             record.plan.get_or_insert_default().batches = batches
         });
         left
+    }
+
+    /// Takes a job out of all its batches but the `kept` ones. That is no loss to them.
+    pub(in crate::hub) fn withdraw(&mut self, id: JobId, kept: Box<[Text]>) {
+        self.leave(id, &kept, Departure::Withdrawn);
+        self.reindex(id, |record| {
+            record.plan.get_or_insert_default().batches = kept
+        });
     }
 
     /// Call it before a job leaves all of its batches but the `kept` ones. Returns the others.

@@ -58,11 +58,8 @@ impl Catalog {
         range: Range<JobId>,
         order: Order,
     ) -> impl Iterator<Item = (JobId, Option<Outline<'_>>)> {
-        let since = query.max_age_ms.map_or(0, |age| now.saturating_sub(age));
-        let stages = JobStage::ALL.map(|it| query.stages.is_empty() || query.stages.contains(&it));
-        let is_wanted = move |name: &str, stage| {
-            query.name.as_ref().is_none_or(|wanted| wanted == name) && stages[stage as usize]
-        };
+        let since = earliest(query, now);
+        let is_wanted = |name: &str, stage| is_wanted(query, name, stage);
         let (mut few, mut sets) = (BTreeSet::new(), Vec::new());
         if let Some(id) = &query.id {
             few.extend(self.find_unarchived(id));
@@ -96,13 +93,13 @@ impl Catalog {
             .take_while(move |(id, (job, _))| {
                 order == Order::OldestFirst || self.dates.latest_until(*id, job.since) >= since
             })
-            .map(move |(id, (job, stage))| {
-                let is_in = |batch: &str| job.batches.iter().any(|own| own == batch);
-                let is_match = job.since >= since
-                    && is_wanted(job.name, stage)
-                    && query.batch.as_deref().is_none_or(is_in);
-                (id, is_match.then_some(job))
-            })
+            .map(move |(id, (job, stage))| (id, fits(query, since, job, stage).then_some(job)))
+    }
+
+    /// Returns whether a job exists and its outline matches a query at the date `now`.
+    pub(in crate::hub) fn is_candidate(&self, id: JobId, query: &JobQuery, now: u64) -> bool {
+        self.outline(id)
+            .is_some_and(|(job, stage)| fits(query, earliest(query, now), job, stage))
     }
 
     /// Returns a page at the date `now`. Only its record shows whether a job is visible, so that may take several rounds of reads.
@@ -187,4 +184,21 @@ impl Catalog {
             .map(|(_, queue, stage)| queue.jobs(stage))
             .collect()
     }
+}
+
+/// Returns the date from which a query selects submissions.
+fn earliest(query: &JobQuery, now: u64) -> u64 {
+    query.max_age_ms.map_or(0, |age| now.saturating_sub(age))
+}
+
+fn is_wanted(query: &JobQuery, name: &str, stage: JobStage) -> bool {
+    query.name.as_ref().is_none_or(|wanted| wanted == name)
+        && (query.stages.is_empty() || query.stages.contains(&stage))
+}
+
+fn fits(query: &JobQuery, since: u64, job: Outline<'_>, stage: JobStage) -> bool {
+    let is_in = |batch: &str| job.batches.iter().any(|own| own == batch);
+    job.since >= since
+        && is_wanted(query, job.name, stage)
+        && query.batch.as_deref().is_none_or(is_in)
 }

@@ -62,9 +62,10 @@ impl State {
         Some(match (self, input) {
             (S::Finished(V::Failed | V::Aborted), I::Queue) => S::Queued,
             (S::Finished(V::Failed | V::Aborted), I::Block) => S::Blocked,
-            (S::Finished(V::Aborted) | S::Held | S::Scheduled | S::Waiting, I::Schedule) => {
-                S::Scheduled
-            }
+            (
+                S::Finished(V::Failed | V::Aborted) | S::Held | S::Scheduled | S::Waiting,
+                I::Schedule,
+            ) => S::Scheduled,
             (S::Finished(V::Failed | V::Aborted) | S::Held, I::Wait) => S::Waiting,
             (S::Waiting | S::Held, I::Finish(V::Failed)) => S::Committing(V::Failed, self.stage()),
             (S::Committing(verdict, _), I::Committed(stored)) if verdict == stored => {

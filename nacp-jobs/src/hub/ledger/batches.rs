@@ -28,11 +28,7 @@ impl Ledger {
         let Some(record) = self.catalog.get(id).map(|job| &job.record) else {
             return Ok(Inherited::default());
         };
-        self.check_age(id, record, options.dependency())?;
-        let keeps_age = match options.dependency() {
-            Some((batch, _)) => self.keeps_age(record, batch),
-            None => !record.batches().is_empty(),
-        };
+        let keeps_age = self.keeps_age_with(id, record, options)?;
         let order = NonZeroU64::new(record.order(id)).filter(|_| keeps_age);
         let mut batches: Box<[Text]> = record.batches().into();
         if let Some(batch) = &options.batch {
@@ -41,6 +37,38 @@ impl Ledger {
         }
         self.delete(id, Departure::Replaced);
         Ok(Inherited { batches, order })
+    }
+
+    /// Returns the order of a job that is repeated with these options: that of one which would replace it.
+    pub(in crate::hub) fn order_of_repeat(
+        &mut self,
+        id: JobId,
+        options: &JobOptions,
+    ) -> Result<Option<NonZeroU64>, Answer> {
+        let Some(record) = self.record(id) else {
+            return Ok(None);
+        };
+        if self.keeps_age_with(id, record, options)? {
+            return Ok(record.plan.as_ref().and_then(|plan| plan.order));
+        }
+        let needs_order = options.batch.is_some() || options.dependency().is_some();
+        Ok(needs_order
+            .then(|| self.store.next_job().0)
+            .and_then(NonZeroU64::new))
+    }
+
+    /// Returns whether a key keeps its age when it runs again with these options.
+    fn keeps_age_with(
+        &self,
+        id: JobId,
+        record: &Record,
+        options: &JobOptions,
+    ) -> Result<bool, Answer> {
+        self.check_age(id, record, options.dependency())?;
+        Ok(match options.dependency() {
+            Some((batch, _)) => self.keeps_age(record, batch),
+            None => !record.batches().is_empty(),
+        })
     }
 
     /// Returns a job's batches once it has joined another. It leaves the oldest, but those that a job depends on last.
@@ -75,6 +103,24 @@ impl Ledger {
                 .set_joining(id, batch.into(), true);
             self.store.after_commit(Commit::Rejoin(id, batch.into()));
         }
+    }
+
+    /// Takes a job out of one batch for an operator. That batch loses it if it is unfinished, or as by [`discard`](Self::discard).
+    pub(in crate::hub) fn leave_batch(&mut self, id: JobId, batch: &str) {
+        let Some(job) = self.catalog.get(id) else {
+            return;
+        };
+        let (all, scope) = (self.catalog.batches(), job.record.scope.as_ref());
+        let others = job.record.batches().iter().filter(|it| *it != batch);
+        let kept = others.cloned().collect();
+        if job.stage().is_finished() && !all.is_awaited_in_store(batch, scope) {
+            self.catalog.withdraw(id, kept);
+        } else {
+            for group in self.catalog.set_batches(id, kept) {
+                self.store.note_departure(id, group);
+            }
+        }
+        self.save(id);
     }
 
     pub(in crate::hub) fn handle_rejoined(&mut self, id: JobId, batch: Text) {

@@ -38,8 +38,12 @@ impl Ledger {
 
     /// Deletes an outcome for an operator. That is a loss to its batches only while a job waits for one.
     pub(in crate::hub) fn discard(&mut self, id: JobId) {
-        let job = self.catalog.get(id);
-        match job.is_some_and(|job| self.catalog.batches().is_awaited_in_store(&job.record)) {
+        let all = self.catalog.batches();
+        let is_awaited = self.record(id).is_some_and(|record| {
+            let mut batches = record.batches().iter();
+            batches.any(|batch| all.is_awaited_in_store(batch, record.scope.as_ref()))
+        });
+        match is_awaited {
             true => self.delete(id, Departure::Lost),
             false => self.delete(id, Departure::Withdrawn),
         }
@@ -50,7 +54,8 @@ impl Ledger {
         let Some((id, limit)) = self.catalog.excess(&self.config) else {
             return false;
         };
-        self.retention.note_eviction(limit);
+        self.evictions.note(limit, None);
+        self.keep_key(id);
         self.delete(id, Departure::Lost);
         true
     }
@@ -64,7 +69,10 @@ impl Ledger {
             }
             if let Some((_, id)) = self.catalog.next_expiry().filter(|(at, _)| *at <= now) {
                 self.delete(id, Departure::Lost);
-            } else if !self.evict() && !self.catalog.batches_mut().expire(now) {
+            } else if !self.evict()
+                && !self.expire_key(now)
+                && !self.catalog.batches_mut().expire(now)
+            {
                 return;
             }
         }
@@ -75,6 +83,7 @@ impl Ledger {
         let times = [
             self.catalog.excess(&self.config).map(|_| 0),
             self.catalog.next_expiry().map(|(at, _)| at),
+            self.evicted.oldest().map(|(at, _)| at),
             self.catalog.batches().next_expiry(),
         ];
         let first = times.into_iter().flatten().min();

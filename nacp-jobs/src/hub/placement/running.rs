@@ -151,7 +151,7 @@ impl Placement {
         }
     }
 
-    /// Lets the worker continue once a part has been consumed, and offers the next.
+    /// Lets the worker continue once a part has been consumed or has no caller, and offers the next.
     pub(in crate::hub) fn relay_parts(
         &mut self,
         io: &mut Io,
@@ -164,7 +164,8 @@ impl Placement {
         };
         while let Some(part) = attempt.parts.front()
             && (job.record.is_aborted
-                || (part.is_consumed && !callers.readers.is_awaited(io, id, part.item.token)))
+                || ((part.is_consumed || !callers.readers.has_caller(id))
+                    && !callers.readers.is_awaited(io, id, part.item.token)))
         {
             io.respond(&part.receipt, ok());
             attempt.parts.pop_front();
@@ -174,7 +175,7 @@ impl Placement {
         }
     }
 
-    /// A caller has gone offline, and no part waits for it any more.
+    /// A caller has gone offline or stayed away, and no part waits for it any more.
     pub(in crate::hub) fn relay_all_parts(
         &mut self,
         io: &mut Io,

@@ -8,7 +8,7 @@ use crate::failure;
 use crate::hub::Hub;
 use crate::hub::catalog::{Job, Lookup, Unread};
 use crate::hub::deferred::Unserved;
-use crate::hub::job::record::Record;
+use crate::hub::job::record::{Field, Record};
 use crate::hub::job::state::State;
 use crate::hub::ledger::{Inherited, Ledger};
 use crate::hub::recurrence::HubSchedule;
@@ -166,8 +166,12 @@ impl Hub {
         found: Option<JobId>,
     ) -> Result<(JobId, bool), Answer> {
         let found = found.and_then(|id| Some((id, self.ledger.job(id)?)));
+        let is_evicted =
+            (self.ledger).is_evicted(io, origin.from, &keyed.key, found.map(|it| it.1));
+        let found = found.filter(|_| !is_evicted);
         let allows = |action| {
             let owner = found.map(|(_, job)| &job.record.from);
+            let owner = owner.or(is_evicted.then_some(origin.from));
             if origin.has_key {
                 let key = found.map_or_else(|| keyed.key.clone(), |(_, job)| job.record.job_key());
                 return access::allows_by_key(io, origin.from, action, &key, owner);
@@ -181,9 +185,11 @@ impl Hub {
         if batch.zip(found).is_some_and(is_outside) && !allows(JobAction::Start) {
             return Err(failure::forbidden());
         }
-        let found = found.map_or(Found::Nothing { has_run: false }, |(id, job)| {
-            held(id, job, keyed)
-        });
+        let found = match found {
+            Some((id, job)) => held(id, job, keyed),
+            None if is_evicted => Found::Evicted,
+            None => Found::Nothing { has_run: false },
+        };
         let replaced = match admission::decide(keyed, found, allows)? {
             Admission::Join(id) | Admission::Read(id) => {
                 self.add_to_batch(id, batch);
@@ -203,8 +209,8 @@ impl Hub {
         self.ledger
             .check_capacity(&payer, &keyed.key.name, keyed.argument.len())?;
         argument::check_depth(&keyed.argument).map_err(|error| failure::bad_argument(&error))?;
+        // The same work keeps its history.
         let id = match replaced.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
-            // The same work keeps its history.
             Some((id, false)) if keyed.mode.is_some() => {
                 self.ledger.check_revival(id)?;
                 if let Some(mut record) = self.ledger.edit(id) {
@@ -220,14 +226,47 @@ impl Hub {
                     let scope = keyed.key.scope.as_ref();
                     options::check_awaited(io, &self.ledger, origin.from, scope, batch)?;
                 }
-                let mut inherited = Inherited::default();
-                if let Some((id, _)) = replaced {
-                    inherited = self.ledger.inherit(id, &keyed.options)?;
+                match replaced {
+                    Some((id, false)) => self.repeat_job(io, id, origin, keyed)?,
+                    Some((id, true)) => {
+                        let inherited = self.ledger.inherit(id, &keyed.options)?;
+                        self.create_job(io, origin, keyed, inherited)
+                    }
+                    None => self.create_job(io, origin, keyed, Inherited::default()),
                 }
-                self.create_job(io, origin, keyed, inherited)
             }
         };
         Ok((id, false))
+    }
+
+    /// Retries a job for a new submission, whose caller, headers and options replace those of the last.
+    fn repeat_job(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        origin: &Origin<'_>,
+        keyed: &Keyed,
+    ) -> Result<JobId, Answer> {
+        let order = self.ledger.order_of_repeat(id, &keyed.options)?;
+        self.add_to_batch(id, keyed.options.batch.as_deref());
+        if let Some(mut record) = self.ledger.edit(id) {
+            record.from = origin.from.clone();
+            record.set_submission(keyed.submission.clone());
+            let headers = origin.headers.filter(|headers| !headers.is_empty());
+            record.set(Field::Headers, headers.map(wire::encode));
+            record.set(Field::Argument, Some(keyed.argument.clone()));
+        }
+        if let Some(record) = self.ledger.record(id) {
+            let batches = record.batches().into();
+            let inherited = Inherited { batches, order };
+            let plan = options::plan_of(io, &self.ledger, record, &keyed.options, inherited);
+            if plan != record.plan {
+                let plan = plan.unwrap_or_default();
+                self.ledger.change_plan(id, &|it| it.clone_from(&plan));
+            }
+        }
+        self.retry_one(io, id, origin.from, false);
+        Ok(id)
     }
 
     fn create_job(

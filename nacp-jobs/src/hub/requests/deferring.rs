@@ -195,7 +195,7 @@ impl Hub {
             self.handle_signal(io, running, from, &signal);
         }
         if let Some(reason) = missed.cancellation {
-            self.handle_cancelled(running, reason);
+            self.handle_cancelled(io, running, reason);
         } else if missed.is_abandoned {
             self.handle_abandoned(io, running);
         }
@@ -205,6 +205,7 @@ impl Hub {
     /// Returns `false` if the request is not for one of the hub's jobs.
     pub(in crate::hub) fn handle_cancelled(
         &mut self,
+        io: &mut Io,
         request: &RunningId,
         reason: Undelivered,
     ) -> bool {
@@ -212,8 +213,11 @@ impl Hub {
             missed.cancellation = Some(reason);
             return true;
         }
-        let reader = self.callers.readers.find(request);
-        reader.is_some_and(|(reader, _)| self.callers.readers.detach(reader, reason).is_some())
+        let Some((reader, _)) = self.callers.readers.find(request) else {
+            return false;
+        };
+        self.callers.readers.lose(io, reader, reason);
+        true
     }
 
     /// Returns `false` if the request is not for one of the hub's jobs.

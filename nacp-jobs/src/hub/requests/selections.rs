@@ -1,29 +1,28 @@
 //! Applies an action to the jobs of a query, one bounded step at a time (specification, 16.8.5).
 
+mod candidates;
+mod evicted;
+
 use nacp_link::{Answer, JobAction};
 use nacp_proto::AppId;
 
 use super::queries;
 use crate::failure;
 use crate::hub::Hub;
-use crate::hub::catalog::{Job, MAX_SCANNED, Order, Outline};
+use crate::hub::catalog::{Job, MAX_SCANNED};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
-use crate::hub::ledger::Ledger;
 use crate::hub::rights::{check_priority, is_countable, may_manage};
-use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::argument;
 use crate::owner::record::Verdict;
 use crate::wire::history::{JobQuery, JobStage};
-use crate::wire::{Action, Select, Selected};
+use crate::wire::{Action, Counted, Select, Selected};
+use candidates::Candidate;
 
 /// The most jobs changed in one step.
 const MAX_APPLIED: u64 = 1000;
-
-/// Added to a range in the second pass of a retry. JavaScript represents the sum exactly.
-const SECOND_PASS: u64 = 1 << 52;
 
 impl Hub {
     pub(super) fn select_step(
@@ -36,6 +35,11 @@ impl Hub {
         if select.priority.is_some() != (action == Action::Prioritize) {
             let error = "`priority` belongs to the action `prioritize`, which needs it";
             return Err(failure::bad_argument(&error).into());
+        }
+        let run = self.ledger.store().run;
+        if select.counted.as_ref().is_some_and(|it| it.run != run) {
+            let error = "the hub has restarted since the jobs were counted: count them again";
+            return Err(Answer::rejected(error).into());
         }
         // Deleting is how an operator makes room in a full store.
         if (action != Action::Delete || self.ledger.is_closed())
@@ -51,6 +55,9 @@ impl Hub {
         if !query.stages.is_empty() {
             step = self.select_range(io, app, select, &query)?;
         }
+        if action == Action::Delete && step.range.is_none() {
+            self.select_evicted(io, app, select, &query, &mut step);
+        }
         let is_empty = step == Selected::default() && select.range.is_none();
         (step.is_unknown_name, step.is_unknown_batch) =
             queries::unknowns(io, &self.ledger, app, &query, is_empty);
@@ -63,24 +70,18 @@ impl Hub {
         let query = query_of(select)
             .ok()
             .filter(|it| select.action == Action::Abort && !it.stages.is_empty())?;
-        let [from, to] = select
-            .range
-            .unwrap_or_else(|| [0, self.ledger.store().last_job() + 1]);
         let (now, mut step) = (self.ledger.clock().date(io.now), Selected::default());
         for id in self.ledger.store().blocking_jobs() {
-            let is_selected = self
-                .ledger
-                .catalog()
-                .candidates(&query, now, id..JobId(id.0 + 1), Order::OldestFirst)
-                .any(|(_, job)| job.is_some());
-            if is_selected && (from..to).contains(&id.0) && self.ledger.has_oversized(id) {
-                self.select_job(io, id, app, select, &query, &mut step)
+            if let Some(job) = candidates::find(&self.ledger, select, &query, now, id)
+                && self.ledger.has_oversized(id)
+            {
+                self.select_job(io, job, app, select, &query, &mut step)
                     .ok()?;
             }
         }
         (step.applied > 0).then(|| Selected {
             applied: step.applied,
-            range: Some([from, to]),
+            range: Some(candidates::range(&self.ledger, select)),
             ..Selected::default()
         })
     }
@@ -93,39 +94,35 @@ impl Hub {
         query: &JobQuery,
     ) -> Result<Selected, Unserved> {
         let (action, mut step) = (select.action, Selected::default());
-        let order = order_of(action);
         // The response waits for a write, so a step in a full store must free as much as it can.
         let is_limited = !select.is_dry_run && !self.ledger.store().is_write_failing();
-        let ([from, to], jobs) = step_candidates(io, &self.ledger, select, query);
-        let jobs: Vec<_> = jobs.collect();
+        let now = self.ledger.clock().date(io.now);
+        let jobs = candidates::of_step(&self.ledger, select, query, now);
         // A step begins with these records, and ends at the first other that is not in memory.
         let most = if is_limited {
             MAX_APPLIED as usize
         } else {
             MAX_SCANNED
         };
-        let matches = jobs
-            .iter()
-            .filter_map(|(id, _, is_match)| is_match.then_some(*id));
+        let matches = jobs.iter().filter(|it| it.is_match).map(|it| it.id);
         self.ledger.catalog().require(matches.take(most))?;
-        for (scanned, (id, offset, is_match)) in jobs.into_iter().enumerate() {
-            let is_full = step.applied == MAX_APPLIED && is_limited;
+        for (scanned, job) in jobs.into_iter().enumerate() {
+            let is_full = step.applied + step.shared == MAX_APPLIED && is_limited;
             let is_done = match is_full || scanned == MAX_SCANNED {
-                false if is_match => self.select_job(io, id, app, select, query, &mut step),
+                false if job.is_match => self.select_job(io, job, app, select, query, &mut step),
                 false => Ok(()),
                 true => Err(None),
             };
             match is_done {
                 Ok(()) => continue,
                 Err(Some(refusal)) if step == Selected::default() => return Err(refusal.into()),
-                Err(_) if order == Order::NewestFirst => step.range = Some([from, id.0 + 1]),
-                Err(_) => step.range = Some([id.0 + offset, to + offset]),
+                Err(_) => step.range = Some(job.rest),
             }
             break;
         }
-        if step.applied > 0 && !select.is_dry_run {
+        if step.applied + step.shared > 0 && !select.is_dry_run {
             let (batch, job) = (query.batch.as_deref(), query.name.as_deref());
-            tracing::info!(?action, batch, job, jobs = step.applied, by = %app, "applying an action to a selection");
+            tracing::info!(?action, batch, job, jobs = step.applied, shared = step.shared, by = %app, "applying an action to a selection");
         }
         Ok(step)
     }
@@ -133,7 +130,7 @@ impl Hub {
     fn select_job(
         &mut self,
         io: &mut Io,
-        id: JobId,
+        Candidate { id, was_shared, .. }: Candidate,
         app: &AppId,
         select: &Select,
         query: &JobQuery,
@@ -166,12 +163,26 @@ impl Hub {
             step.skipped += 1;
             return Ok(());
         }
+        let spared = batch_to_leave(select.action, query, job);
+        if spared.is_some() || was_shared {
+            step.skipped += 1;
+            // Leaving needs space, and must not hold back the deletions that free some.
+            if let Some(batch) = spared.filter(|_| !self.ledger.store().is_write_failing()) {
+                step.shared += 1;
+                if select.is_dry_run {
+                    self.counted(step).shared.push(id.0);
+                } else {
+                    self.ledger.leave_batch(id, batch);
+                }
+            }
+            return Ok(());
+        }
         if let Some(priority) = select.priority {
             check_priority(io, app, &record.name, priority)?;
         }
         let priority = select.priority.unwrap_or(0);
         match select.action {
-            _ if select.is_dry_run => {}
+            _ if select.is_dry_run => self.counted(step).jobs.push(id.0),
             Action::Retry => {
                 let bytes = record.size(Field::Argument) as usize;
                 self.ledger
@@ -186,6 +197,20 @@ impl Hub {
         step.applied += 1;
         Ok(())
     }
+
+    fn counted<'a>(&self, step: &'a mut Selected) -> &'a mut Counted {
+        step.counted.get_or_insert_with(|| Counted {
+            run: self.ledger.store().run,
+            ..Counted::default()
+        })
+    }
+}
+
+/// Returns the query's batch if a job must only leave that, because the action would take its work from another.
+fn batch_to_leave<'a>(action: Action, query: &'a JobQuery, job: &Job) -> Option<&'a str> {
+    let is_shared = job.record.batches().len() > 1;
+    let batch = query.batch.as_deref();
+    batch.filter(|_| is_shared && matches!(action, Action::Abort | Action::Delete))
 }
 
 /// Returns whether an action is meant for jobs in this stage.
@@ -219,41 +244,4 @@ fn query_of(select: &Select) -> Result<JobQuery, Answer> {
     });
     query.stages = stages.collect();
     Ok(query)
-}
-
-/// An aborted attempt frees its slot for a queued job, so those go first.
-const fn order_of(action: Action) -> Order {
-    match action {
-        Action::Abort => Order::NewestFirst,
-        Action::Retry | Action::Delete | Action::Prioritize | Action::Start => Order::OldestFirst,
-    }
-}
-
-/// Returns a step's range, and its candidates with the offset of their pass and whether their outlines match.
-fn step_candidates(
-    io: &Io,
-    ledger: &Ledger,
-    select: &Select,
-    query: &JobQuery,
-) -> ([u64; 2], impl Iterator<Item = (JobId, u64, bool)>) {
-    let action = select.action;
-    let all = [0, ledger.store().last_job() + 1];
-    let [from, to] = select.range.unwrap_or(all);
-    let order = order_of(action);
-    // A job that waits for a batch would fail again at once if a later step had yet to retry a member.
-    let has_passes = action == Action::Retry
-        && (from >= SECOND_PASS || ledger.catalog().batches().has_dependents());
-    let now = ledger.clock().date(io.now);
-    let to = if has_passes { to % SECOND_PASS } else { to };
-    let pass = move |offset: u64| {
-        let from = from.saturating_sub(offset);
-        let range = JobId(from)..JobId(to.max(from));
-        let is_due = move |job: Outline<'_>| {
-            !has_passes || job.awaited_batch.is_some() == (offset == SECOND_PASS)
-        };
-        let jobs = ledger.catalog().candidates(query, now, range, order);
-        jobs.map(move |(id, job)| (id, offset, job.is_some_and(is_due)))
-    };
-    let offsets = [0].into_iter().chain(has_passes.then_some(SECOND_PASS));
-    ([from, to], offsets.flat_map(pass).take(MAX_SCANNED + 1))
 }

@@ -55,7 +55,8 @@ impl Worker {
         let Some((reader, id)) = self.readers.find(request) else {
             return self.vacancies.dismiss(io, request);
         };
-        self.readers.detach(reader, reason);
+        self.linger_if_unkeyed(io, id);
+        self.readers.lose(io, reader, reason);
         self.cancel_unkeyed(io, id, reason);
         true
     }
@@ -63,8 +64,16 @@ impl Worker {
     /// Ends the requests that the permissions no longer allow.
     pub(crate) fn revise_rights(&mut self, io: &mut Io) {
         for (id, reader) in self.jobs.revoked_readers(io, &self.readers) {
+            self.linger_if_unkeyed(io, id);
             self.readers.dismiss(io, reader, failure::forbidden(), None);
             self.cancel_unkeyed(io, id, Undelivered::Discarded);
+        }
+    }
+
+    /// An unfinished job with a key has limits of its own.
+    fn linger_if_unkeyed(&mut self, io: &mut Io, id: JobId) {
+        if self.jobs.get(id).is_some_and(|job| job.key.is_none()) {
+            self.runs.linger(io, id, &self.jobs, &self.readers);
         }
     }
 
@@ -91,6 +100,7 @@ impl Worker {
         reason: Interrupted,
         answer: Answer,
     ) {
+        self.linger_if_unkeyed(io, id);
         for reader in self.readers.ids(id) {
             let token = io.token(Purpose::OptionalResponse);
             self.readers

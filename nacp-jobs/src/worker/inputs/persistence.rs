@@ -10,7 +10,7 @@ use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::owner::digest::Digest;
 use crate::owner::journal::Waiter;
-use crate::owner::record::{FORMAT, Record, Unfinished};
+use crate::owner::record::{FORMAT, Lifetime, Record, Unfinished};
 use crate::owner::{record, scope};
 use crate::worker::Worker;
 use crate::worker::job::Job;
@@ -22,9 +22,15 @@ impl Worker {
     pub(crate) fn restore(&mut self, io: &mut Io, mut entries: Vec<(Vec<u8>, Vec<u8>)>) -> bool {
         self.store.open();
         let boots = record::take_boots(&mut entries);
+        let until = self.clock.micros(io.after(self.outcomes.period()));
+        let evicted = record::take_evicted(&mut entries, Lifetime { until, boot: 0 });
+        self.has_earlier_scopes = evicted
+            .iter()
+            .any(|(key, _)| scope::is_earlier(key.scope()));
         let (has_boots, records) = (boots.is_some(), record::read(entries));
+        let boots = boots.unwrap_or_default();
         self.outcomes
-            .restore_uptime(io, boots.unwrap_or_default(), &records);
+            .restore(io, boots, &records, evicted, &mut self.store);
         for (key, record) in records {
             self.has_earlier_scopes |= scope::is_earlier(key.scope.as_ref());
             match record {
@@ -47,6 +53,9 @@ impl Worker {
         }
         self.outcomes
             .count_uptime(io, has_boots, &self.jobs, &mut self.store);
+        if let Some(last) = self.jobs.iter().map(|(id, _)| id).max() {
+            self.readers.expect_callers(io, last);
+        }
         self.resume_restored(io);
         for (_, job) in self
             .jobs
@@ -108,6 +117,7 @@ impl Worker {
                     self.clear_suspect(io, id);
                 }
                 (Waiter::Accept, _) => self.accept(io, id),
+                (Waiter::Delete, _) => self.complete_deletion(io, id, Ok(())),
                 (Waiter::Abort, Some(job)) => job.is_abort_committed = true,
                 (Waiter::Advance(step), Some(job)) if job.step == step => {
                     if job.state == State::Starting {
@@ -131,6 +141,7 @@ impl Worker {
                     let failure = Failure::of_store(format!("the job cannot be stored: {error}"));
                     self.discard(io, id, failure.failed());
                 }
+                Waiter::Delete => self.complete_deletion(io, id, Err(error)),
                 // A handler that should stop is not held up by the store.
                 Waiter::Checkpoint(token)
                     if !matches!(state, Some(State::Running | State::Paused)) =>

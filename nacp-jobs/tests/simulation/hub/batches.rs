@@ -108,8 +108,11 @@ impl Oracle {
         }
     }
 
-    pub(super) fn note_withdrawal(&mut self, key: &str) {
-        for member in self.batches.values_mut().filter_map(|it| it.get_mut(key)) {
+    /// Notes that an operator deletes a key, from `only` one batch or from all.
+    pub(super) fn note_withdrawal(&mut self, key: &str, only: Option<&str>) {
+        let batches = self.batches.iter_mut();
+        let batches = batches.filter(|(name, _)| only.is_none_or(|only| only == *name));
+        for member in batches.filter_map(|(_, it)| it.get_mut(key)) {
             member.is_withdrawn |= member.is_present;
         }
     }

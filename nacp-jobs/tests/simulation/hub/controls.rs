@@ -64,6 +64,8 @@ struct Oracle<'a> {
     failures: BTreeSet<(&'a str, u64)>,
     /// The jobs that were waiting when an unsuccessful member was deleted.
     doomed: BTreeSet<u64>,
+    /// The number of each repeated job's last attempt before that.
+    earlier: BTreeMap<u64, u32>,
     /// The dates of the attempts of each name, and of each of its keys, by job and number.
     starts: BTreeMap<(&'a str, Option<&'a str>), Dates>,
 }
@@ -109,6 +111,10 @@ impl<'a> Oracle<'a> {
             }
         }
         for (id, job) in self.after.clone() {
+            if let Some(before) = self.before.get(&id).filter(|it| job.repeats(it)) {
+                let last = before.attempts.last().map_or(0, |it| it.number);
+                self.earlier.insert(id, last);
+            }
             if let Some(after) = &job.plan.after {
                 self.check_dependency(entry, (id, job), after);
             }
@@ -117,7 +123,7 @@ impl<'a> Oracle<'a> {
     }
 
     fn check_dependency(&mut self, entry: &Entry, (id, job): (u64, &Stored), after: &Dependency) {
-        let before = self.before.get(&id);
+        let before = self.before.get(&id).filter(|it| !job.repeats(it));
         let was_met = before.is_some_and(|it| it.plan.after.as_ref().unwrap().is_met);
         let was_waiting = !was_met && before.is_some_and(|it| !it.stage.is_finished());
         let is_member = |job: &Stored| job.plan.batches.contains(&after.batch);
@@ -142,7 +148,8 @@ impl<'a> Oracle<'a> {
             self.doomed.remove(&id);
         }
         require(
-            after.is_met || job.attempts.is_empty(),
+            after.is_met
+                || (job.attempts.iter()).all(|it| Some(&it.number) <= self.earlier.get(&id)),
             "16.8.10 a job starts while it waits",
             entry,
         );

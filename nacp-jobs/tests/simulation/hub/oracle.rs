@@ -219,7 +219,7 @@ impl<'a> Oracle<'a> {
         {
             self.assigned.insert((id, attempt.number), job);
             require(
-                before.is_none_or(|before| !before.is_aborted),
+                before.is_none_or(|before| !before.is_aborted || job.repeats(before)),
                 "15.7.5 an aborted job gets an attempt",
                 entry,
             );

@@ -25,6 +25,8 @@ struct Pipeline {
     /// The length of each argument and result. With 0, only the records take much space.
     value_bytes: usize,
     keys: u64,
+    /// Whether selections name a batch, which a shared job then leaves.
+    selects_batches: bool,
 }
 
 impl Pipeline {
@@ -46,6 +48,7 @@ impl Pipeline {
             oracle: Oracle::default(),
             value_bytes,
             keys,
+            selects_batches: seed % 3 == 1,
         }
     }
 
@@ -140,12 +143,16 @@ impl Pipeline {
         let waiting = jobs
             .iter()
             .filter(|it| it.wait_reason.as_deref() == Some("dependency"));
+        let batch = job.batches.first().filter(|_| self.selects_batches);
+        let left = batch.filter(|_| job.batches.len() > 1).map(String::as_str);
+        let is_left = |batch: &String| left.is_none_or(|left| left == batch);
         let is_awaited = waiting
             .flat_map(|it| &it.after)
-            .any(|it| job.batches.contains(it));
+            .any(|it| job.batches.contains(it) && is_left(it));
         if action == BulkAction::Delete && job.stage.is_finished() && !is_awaited {
-            self.oracle.note_withdrawal(job.key.as_ref().unwrap());
+            self.oracle.note_withdrawal(job.key.as_ref().unwrap(), left);
         }
+        query.batch = batch.cloned();
         query.key.clone_from(&job.key);
         self.hub.try_call(
             wire::SELECT,

@@ -155,12 +155,17 @@ impl Hub {
     }
 
     pub(super) fn apply(&mut self, query: &JobQuery, action: BulkAction) -> [u64; 2] {
-        let mut selection = JobSelection::new(query, action);
+        let selection = self.complete(JobSelection::new(query, action));
+        [selection.applied(), selection.skipped()]
+    }
+
+    /// Takes all steps of a selection.
+    pub(super) fn complete(&mut self, mut selection: JobSelection) -> JobSelection {
         while let Some(request) = selection.next_request() {
             let answer = self.call(wire::SELECT, &request);
             selection.handle_response(answer.result().unwrap()).unwrap();
         }
-        [selection.applied(), selection.skipped()]
+        selection
     }
 
     pub(super) fn history(&mut self) -> JobPage {

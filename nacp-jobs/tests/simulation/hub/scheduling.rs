@@ -147,7 +147,7 @@ impl<'a> Oracle<'a> {
                 self.waiting.entry(*id).or_insert(entry);
             }
             self.check_limits(entry, job);
-            if !self.before.contains_key(id) {
+            if self.before.get(id).is_none_or(|it| job.repeats(it)) {
                 self.check_new(entry, *id, job);
             }
         }

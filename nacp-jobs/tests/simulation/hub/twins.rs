@@ -128,7 +128,8 @@ fn a_start_skips_archived_records_and_a_new_key_reads_none() {
 fn a_new_key_does_not_overtake_one_that_waits_for_its_record() {
     let mut hub = Hub::filled();
     for key in ["7", "new"] {
-        let argument = wire::enqueue("render", key, encode(&0));
+        // Another argument, so that each makes a new job.
+        let argument = wire::enqueue("render", key, encode(&1));
         hub.endpoint
             .call_hub(hub.now, wire::ENQUEUE, &argument, Token(1));
     }

@@ -61,7 +61,7 @@ impl World {
         });
     }
 
-    /// Resumes paused jobs, and aborts those whose parts have no reader left.
+    /// Resumes paused jobs.
     pub(super) fn attend_hub(&mut self) {
         if self.env.scenario.cluster.has_plans() {
             self.end_scheduling();
@@ -73,14 +73,14 @@ impl World {
         let stored: Vec<_> = entries
             .keys()
             .filter_map(|key| job_of(key))
-            .filter_map(|id| Some((id, Stored::read(entries, id)?)))
+            .filter_map(|id| Stored::read(entries, id))
             .collect();
         for job in self.jobs(hub) {
             let scenario = &self.env.scenario;
-            let Some((id, stage, Some(creator))) = stored
+            let Some((stage, Some(creator))) = stored
                 .iter()
-                .find(|(_, stored)| Some(&stored.key) == job.key.as_ref())
-                .map(|(id, stored)| (*id, stored.stage, stored.call))
+                .find(|stored| Some(&stored.key) == job.key.as_ref())
+                .map(|stored| (stored.stage, stored.call))
             else {
                 continue;
             };
@@ -92,21 +92,8 @@ impl World {
                         .is_some_and(|key| Some(key) == work(creator).key)
             };
             let was_paused = scenario.actions.iter().any(|(.., action)| matches!(action, Action::Call(call, Command::Pause) if is_for_job(*call)));
-            // A rewind can undo a failure. The retry of a call without a key has made another job, and reads only that.
-            let is_replaced = work(creator).key.is_none()
-                && stored
-                    .iter()
-                    .any(|(later, job)| *later > id && job.call == Some(creator));
-            let has_reader = !is_replaced
-                && self
-                    .processes
-                    .values()
-                    .flat_map(|process| process.calls.values())
-                    .any(|(call, is_finished)| !is_finished && is_for_job(*call));
             if stage == JobStage::Paused && was_paused {
                 self.control(hub, &job, Signal::Resume);
-            } else if work(creator).has_parts && !has_reader {
-                self.control(hub, &job, Signal::Abort);
             }
         }
         self.abort_forgotten_attempts();

@@ -5,9 +5,8 @@ use nacp_proto::Signal;
 
 use super::process::{Process, Waiter};
 use super::{Event, World};
-use crate::history::Fact;
 use crate::leaks::{self, Sightings};
-use crate::scenario::{Action, CALLERS, Call, Command, DAMAGED, HUBS, Host};
+use crate::scenario::{Action, Command, DAMAGED, HUBS, Host};
 
 /// The interval at which the operator looks at the cluster, and how often at most.
 const INTERVAL: u64 = 2000;
@@ -82,13 +81,6 @@ impl World {
         let was_paused = scenario.actions.iter().any(
             |(.., action)| matches!(action, Action::Call(call, Command::Pause) if has_key(*call)),
         );
-        let has_reader = self
-            .processes
-            .values()
-            .flat_map(|process| process.calls.values())
-            .any(|(call, is_finished)| {
-                !is_finished && has_key(*call) && self.worker_of(*call) == Some(worker)
-            });
         if key == Some(DAMAGED)
             || job
                 .quarantined
@@ -98,35 +90,7 @@ impl World {
             self.control(worker, job, Signal::Abort);
         } else if job.state == JobState::Paused && was_paused {
             self.control(worker, job, Signal::Resume);
-        } else if key.is_some()
-            && !has_reader
-            && let Some(work) = scenario
-                .works
-                .iter()
-                .position(|work| work.key == key && work.has_parts)
-        {
-            // A part waits for a reader.
-            let submit = Action::Call(scenario.calls.len(), Command::Submit);
-            self.env.scenario.calls.push(Call {
-                caller: CALLERS[0],
-                work,
-                worker: Some(worker),
-                is_join: true,
-                ..Call::default()
-            });
-            self.env.schedule(0, CALLERS[0], Event::Action(submit));
         }
-    }
-
-    fn worker_of(&self, index: usize) -> Option<Host> {
-        self.env
-            .history
-            .iter()
-            .rev()
-            .find_map(|entry| match entry.fact {
-                Fact::Sent { call, worker } if call == index => Some(worker),
-                _ => None,
-            })
     }
 
     pub(crate) fn control(&mut self, worker: Host, job: &JobInfo, signal: Signal) {
