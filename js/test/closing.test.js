@@ -115,6 +115,7 @@ test("12.2: after 2 s, `close` rejects for the jobs that nobody awaits and no pe
   link.run("lost", 1);
   link.run("lost too", 2, { key: "k" });
   const awaited = watch(link.run("awaited").response());
+  watch(link.run("aborted").abort());
   const accepted = link.run("accepted", 3, { key: "k" });
   request(wire, "NApp.state", { isAccepted: true }, { parentId: accepted.id });
   const closed = caller.close().catch((error) => error);

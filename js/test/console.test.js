@@ -68,8 +68,8 @@ test("ten thousand events between two frames cost one render of 100 rows", async
   // The default pattern that shows the ticks also matches the flood.
   await page.locator("#events li", { hasText: "clock:tick" }).first().waitFor();
   const app = new NApp("flooder");
-  t.after(() => app.close());
   const flood = (await app.connect(studio.line)).run("flood", { size: 32 });
+  t.after(() => flood.abort().finally(() => app.close()));
   // Holds the page's frames back, and counts the rows that it adds before and after their release.
   const frames = await page.evaluateHandle(async () => {
     const { requestAnimationFrame: request } = window;

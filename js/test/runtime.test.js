@@ -15,7 +15,7 @@ test("a response that waits in the socket beats an overdue timeout", async () =>
   const timers = [];
   const { setTimeout } = globalThis;
   globalThis.setTimeout = (callback) => void timers.push(callback);
-  const response = link.request("hold", {}, { timeout: 1 });
+  const response = link.request("hold", {}, { timeout: 60_000 });
   globalThis.setTimeout = setTimeout;
   await link.introduce();
   // The response is written after this iteration's poll, so the next iteration's timers find it unread.

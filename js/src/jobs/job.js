@@ -67,6 +67,8 @@ export class Job extends Stream {
   #isAbandoned = false;
   /** Whether the caller's `AbortSignal` has ended the request. */
   #isCancelled = false;
+  /** Whether `abort` was called. The submission knows that only of a keyed or stored job. */
+  #isAborted = false;
   #unwatchSignal;
   #isFinished = false;
   /** Ends the wait for a lost worker. */
@@ -349,6 +351,7 @@ export class Job extends Stream {
 
   async abort() {
     const { key } = this.#options;
+    this.#isAborted = true;
     if (this.#holding && !key && !this.#submission.isStored) return this.#abortUnkeyed();
     // A hub stores a job without a key too.
     if (this.#isFinished || this.#isAbandoned || (!key && !this.#submission.isStored)) return this.#steer("abort");
@@ -406,7 +409,7 @@ export class Job extends Stream {
   /** Whether the job can still be lost although it is wanted, and the application would not learn of that. */
   get isUnconfirmed() {
     const isNoticed = this.#isCancelled || (this.#isAwaited && !this.#isDetached);
-    return !(isNoticed || this.#hasArrived || this.#submission.isAborted || this.#isJoin);
+    return !(isNoticed || this.#hasArrived || this.#isAborted || this.#isJoin);
   }
 
   /** Whether a transmitted request must not be replayed to a new instance of the worker, whatever the options are. */
