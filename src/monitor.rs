@@ -4,7 +4,7 @@
 //! [`links`](crate::NApp::links), [`members`](crate::NApp::members) or [`events`](crate::NApp::events).
 
 pub use nacp_jobs::{Health, Member, MemberChange};
-pub use nacp_link::{Cause, LinkChange, LinkInfo, LinkState, NodeInfo, Report, Totals};
+pub use nacp_link::{Cause, Leftovers, LinkChange, LinkInfo, LinkState, NodeInfo, Report, Totals};
 pub use nacp_proto::{Decl, Entry, PeerInfo, RequestKind};
 pub use nacp_runtime::{Events, LinkWatch, NodeEvent};
 

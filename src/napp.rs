@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nacp_bus::{Event, ListenerId, Pattern};
 use nacp_jobs::wire::JOIN;
-use nacp_link::{LinkInfo, NodeInfo, Totals, Undelivered};
+use nacp_link::{Leftovers, LinkInfo, NodeInfo, Totals, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, PayloadError, Signal, Text};
 use nacp_runtime::{Driver, Outgoing, Route, cooperate_on_error, now};
 use serde::Serialize;
@@ -135,11 +135,12 @@ impl NApp {
     /// Disconnects gracefully from an app and stops reconnecting to it.
     ///
     /// Queued messages are sent first; new ones fail with `peer-gone`. Completes when the link is
-    /// dropped: within the response timeout, or immediately if the app is offline or unknown.
+    /// dropped: within the timeouts of [`terminate`](Self::terminate), or immediately if the app is offline or unknown.
     ///
     /// # Errors
     ///
-    /// [`SendError::App`] if the app id is invalid.
+    /// [`SendError::App`] if the app id is invalid, and [`Undelivered::PeerGone`] if the app may have missed events. The link is dropped
+    /// in that case too.
     ///
     /// # Cancel safety
     ///
@@ -358,9 +359,12 @@ impl NApp {
 impl NApp {
     /// Shuts the app down gracefully and waits for the shutdown to finish.
     ///
-    /// Stops accepting calls, fails operations queued for offline peers, and unregisters from
-    /// online peers within the [response timeout](crate::Builder::response_timeout). Remaining
-    /// operations then fail with `terminated`, and all sockets are closed.
+    /// Stops accepting calls, fails operations queued for offline peers, sends online peers what is queued for them, and
+    /// unregisters. That takes at most the [response timeout](crate::Builder::response_timeout) or, while the messages of a slow link
+    /// keep moving, six times as long. Remaining operations then fail with `terminated`, and all sockets are closed.
+    ///
+    /// Returns the events and jobs that may be lost, which it also logs. Running handlers are interrupted; use [`drain`](Self::drain) to
+    /// wait for them.
     ///
     /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits for their workers, for up to 2 s or three round
     /// trips, whichever is longer.
@@ -374,8 +378,8 @@ impl NApp {
     ///
     /// Once polled, the shutdown proceeds even if the future is dropped.
     #[doc(alias = "shutdown")]
-    pub async fn terminate(&self) {
-        self.driver().terminate().await;
+    pub async fn terminate(&self) -> Leftovers {
+        self.driver().terminate().await
     }
 
     /// Takes no new jobs, and waits up to `limit` until the running ones have finished and their results are stored.
@@ -393,6 +397,9 @@ impl NApp {
     /// Waits up to `limit` for running jobs and ability calls, and for their callers to acknowledge the results, then
     /// [terminates](Self::terminate). A caller that has been offline for 15 s is not waited for. Use it to replace a worker or a server.
     ///
+    /// It also waits for a handler that has responded early, or whose caller has left. Queued messages are sent within what remains of
+    /// `limit`, but for at least the response timeout. Returns what `terminate` does, and the number of handlers that outlasted `limit`.
+    ///
     /// No more jobs start. Ability calls are served until the jobs have ended; later ones are refused, and
     /// [`request_any`](Self::request_any) takes them elsewhere. [`forever`](Connect::forever) holds them for the next
     /// instance. Running calls are not interrupted, so a long poll
@@ -404,15 +411,23 @@ impl NApp {
     /// # Cancel safety
     ///
     /// Once polled, no more jobs start. Dropping the future skips termination, and calls may stay refused.
-    pub async fn drain(&self, limit: Duration) {
-        self.driver().drain_all(limit).await;
-        self.terminate().await;
+    pub async fn drain(&self, limit: Duration) -> Leftovers {
+        let handlers = self.driver().drain_all(limit).await;
+        let mut left = self.terminate().await;
+        left.handlers = handlers;
+        left
     }
 
     /// Stops the app immediately: pending operations fail with `terminated`, and connections close
     /// without unregistering. Repeated calls do nothing.
     pub fn terminate_now(&self) {
         self.driver().terminate_now();
+    }
+
+    /// Returns what [`terminate`](Self::terminate) would, for a binding that has cut it short with [`terminate_now`](Self::terminate_now).
+    #[doc(hidden)]
+    pub fn leftovers(&self) -> Leftovers {
+        self.driver().leftovers()
     }
 }
 

@@ -26,14 +26,13 @@ mod values;
 use std::io;
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use nacp::connection::Sockets;
 use nacp::hub::{HubConfig, StoreFormat};
 use nacp::{AppId, Builder, NApp};
 use serde::Serialize;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 pub(crate) use self::access::Access;
 use self::access::Rules;
@@ -52,9 +51,6 @@ use self::system::{Hangup, State};
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Notes, Output};
-
-/// The time limit for unregistering and for forwarding the last messages.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
@@ -122,7 +118,7 @@ impl Service {
             .trusted_proxies(config.trusted_proxies.iter().copied())
             // A hub that authenticates no app must not be open to other users.
             .unix_world_accessible(config.role == Role::Gateway || !config.everybody);
-        Ok(Self {
+        let service = Self {
             load: Box::new(load),
             access: Access::new(rules),
             config,
@@ -130,7 +126,14 @@ impl Service {
             hangup,
             monitor: None,
             standby_error: watch::Sender::default(),
-        })
+        };
+        let mut checked = Ok(());
+        drop(service.builder().config(|link| {
+            checked = link.validate();
+            link
+        }));
+        checked.map_err(|error| Failure::usage(error.to_string()))?;
+        Ok(service)
     }
 
     pub(crate) const fn config(&self) -> &Config {
@@ -265,7 +268,7 @@ impl Service {
             node.terminate_now();
         }
         tokio::select! {
-            _ = timeout(SHUTDOWN_TIMEOUT, node.terminate()) => {}
+            _ = node.terminate() => {}
             () = interrupt.times(2) => {}
         }
         node.terminate_now();

@@ -213,7 +213,7 @@ async fn drain(node: &NApp, limit: Duration, interrupt: &Interrupt) -> Result<()
     };
     tokio::select! {
         biased;
-        () = node.drain(limit) => {}
+        _ = node.drain(limit) => {}
         () = interrupted_twice => return Err(Failure::interrupted("work")),
     }
     let health = node.health(node.app_id()).await;

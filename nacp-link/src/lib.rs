@@ -93,6 +93,7 @@
 //!
 //! - write each [`Transmit::Send`] in the order of its lane, or report that the connection ended;
 //! - close a connection at [`Transmit::Close`], and read none between [`Transmit::Pause`] and [`Transmit::Resume`];
+//! - count a [`Transmit::Progress`] as progress, if it limits how long a write may block;
 //! - report acceptance with [`handle_accepted`](Node::handle_accepted), which opens windows and starts ACK timeouts;
 //! - connect, or report the failure, for each [`Event::Dial`], and call
 //!   [`handle_disconnected`](Node::handle_disconnected) when a connection ends;
@@ -114,6 +115,8 @@ mod farewell;
 mod grants;
 mod ids;
 mod info;
+mod leftovers;
+mod lingering;
 mod link;
 mod local;
 mod login;
@@ -152,6 +155,8 @@ pub use exposure::hears_requests;
 pub use grants::{Allowed, Grants};
 pub use ids::{AuthorizeId, DialId, PeerId, RunningId, StreamId, SubscriptionId, Token};
 pub use info::{LinkInfo, NodeInfo, Times, Totals};
+pub use leftovers::Leftovers;
+pub use lingering::HandlerCharge;
 #[doc(hidden)]
 pub use link::SegmentLimits;
 #[doc(hidden)]

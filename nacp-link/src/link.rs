@@ -11,6 +11,7 @@
 //! | [`liveness`] | heartbeats |
 //! | [`session`] | who the app is, and whether it has lost its state |
 //! | [`drain`] | whether and when it leaves a draining app |
+//! | [`flush`] | how long our unregister waits |
 //! | [`memory`] | what the link is charged for |
 //!
 //! A part changes only its own fields, reads the [`Context`], and returns what concerns the others. [`Link`] routes
@@ -20,6 +21,7 @@ mod calls;
 mod context;
 mod delivery;
 mod drain;
+mod flush;
 mod inbound;
 mod leaving;
 mod lifecycle;
@@ -33,7 +35,9 @@ mod serve;
 mod session;
 mod state;
 
+pub(crate) use flush::Flush;
 pub(crate) use liveness::{Deferral, HEARTBEAT, KEEPALIVE, LastHeartbeat, RoundTrip};
+pub(crate) use memory::cost_of_handler;
 pub(crate) use outbound::{Submission, Unread};
 pub(crate) use segments::SEGMENT;
 pub use segments::SegmentLimits;
@@ -284,7 +288,9 @@ impl Link {
         let is_urgent = self.cx.session.is_claimed() || self.liveness.is_urgent();
         let is_transferring = if self.gateway().is_some() {
             let deadline = self.outbound.ack_deadline(&self.cx);
-            self.liveness.is_delayed(&self.cx, deadline, route, now)
+            let sent = [Part::InFlight, Part::AckPending].map(|it| self.outbound.load(it).bytes);
+            let pending = (deadline, sent.iter().sum());
+            self.liveness.is_delayed(&self.cx, pending, route, now)
         } else {
             let window = if is_urgent {
                 receipt_validity(self.cx.config.ack_timeout)
@@ -306,6 +312,15 @@ impl Link {
             Deferral::Messages { until: until? }
         };
         (!self.has_lost_record(route, out)).then_some(deferral)
+    }
+
+    /// Probes the queues of the app's own connection. Returns whether they are long.
+    pub(crate) fn has_long_queue(&self, peer: &mut Peer, out: &mut Out) -> bool {
+        if !self.cx.session.is_native() || self.is_leaving() {
+            peer.skip_probe();
+            return false;
+        }
+        self.liveness.has_long_queue(&self.cx, peer, out)
     }
 
     /// Returns whether a gateway has lost an overdue record, and otherwise sends the marker that will tell.

@@ -13,6 +13,7 @@ mod sending;
 mod users;
 
 mod capacity;
+mod declarations;
 mod draining;
 mod ending;
 mod evicted;
@@ -93,6 +94,8 @@ pub enum Origin {
 #[derive(Debug)]
 pub struct Node {
     config: Arc<Config>,
+    /// The declarations of `config` as a register carries them.
+    brief_decl: Decl,
     instance: Instance,
     out: Out,
     /// Boxed, so that spare capacity costs little.
@@ -135,11 +138,6 @@ impl Node {
     /// Returns the id of this run of the node (specification, section 11).
     pub const fn instance(&self) -> Instance {
         self.instance
-    }
-
-    /// Replaces the declarations that later registers and introductions carry.
-    pub fn set_decl(&mut self, decl: Decl) {
-        Arc::make_mut(&mut self.config).decl = decl;
     }
 
     /// Replaces the declarations of a linked app. Returns `false`, and changes nothing, if the app has not identified itself
@@ -221,6 +219,6 @@ impl Node {
     }
 
     const fn is_running(&self) -> bool {
-        matches!(self.phase, Phase::Running)
+        matches!(self.phase, Phase::Running { .. })
     }
 }

@@ -20,12 +20,13 @@ use serde::Serialize;
 use crate::arena::Arena;
 use crate::ids::LinkKey;
 use crate::info::Totals;
+use crate::lingering::Lingering;
 use crate::report::Interest;
 use crate::retained::Retained;
 use crate::sharing::Sharing;
 use crate::timers::{Alarm, Timer, Timers};
 use crate::wire_level::WireLevel;
-use crate::{Event, PeerId, Transmit};
+use crate::{Event, Leftovers, PeerId, Transmit};
 use warnings::WarningLimit;
 
 /// The size of the buffer that control messages share. `BytesMut` renews a used buffer at its first size only from 1 KiB.
@@ -66,14 +67,14 @@ pub(crate) struct Out {
     is_terminating: bool,
     pub(crate) reports_unsent: bool,
     pub(crate) reports_unstarted: bool,
-    /// Set by [`Node::enable_at_most_once`](crate::Node::enable_at_most_once).
-    pub(crate) sends_at_most_once: bool,
     /// The extension level that the node announces.
     pub(crate) wire: WireLevel,
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
     pub(crate) refuses_calls: bool,
     pub(crate) arena: Arena,
     pub(crate) retained: Retained,
+    pub(crate) lingering: Lingering,
+    pub(crate) leftovers: Leftovers,
     pub(crate) sharing: Sharing,
     pub(crate) timers: Timers,
     pub(crate) totals: Totals,
@@ -110,11 +111,12 @@ impl Out {
             is_terminating: false,
             reports_unsent: false,
             reports_unstarted: false,
-            sends_at_most_once: false,
             wire: WireLevel::NATIVE,
             refuses_calls: false,
             arena: Arena::default(),
             retained: Retained::default(),
+            lingering: Lingering::default(),
+            leftovers: Leftovers::default(),
             sharing: Sharing::default(),
             timers: Timers::default(),
             totals: Totals::default(),

@@ -13,6 +13,8 @@ pub(crate) struct Record {
     pub(crate) message_type: MessageType,
     pub(crate) rank: Rank,
     pub(crate) encoded: Encoded,
+    /// How many events it carries. Progress updates do not count.
+    pub(crate) events: u16,
     /// Who waits for its ACK, or for a notify its acceptance.
     pub(crate) token: Option<Token>,
     /// The link's epoch in which it was queued.

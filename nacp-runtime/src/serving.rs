@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use hashbrown::HashMap;
 use nacp_jobs::{Endpoint, Interrupted, RunId, Start};
-use nacp_link::{Answer, Node, Requested, RunningId, Undelivered, Wish};
+use nacp_link::{Answer, HandlerCharge, Node, Requested, RunningId, Undelivered, Wish};
 use nacp_proto::{Charge, Payload, Signal};
 
 use crate::clock::wall_clock;
@@ -26,6 +26,8 @@ use crate::sync::wakes::Wakes;
 pub(crate) struct Serving {
     /// The calls that have not been answered.
     abilities: HashMap<RunningId, Arc<Run>>,
+    /// The calls that have ended, but whose handlers have not, by their [`address`]. A caller may reuse their ids.
+    lingering: HashMap<usize, (Arc<Run>, Option<HandlerCharge>)>,
     jobs: HashMap<RunId, Arc<Run>>,
     /// Set once the app drains, to the calls whose handlers wait for that.
     draining: Option<Vec<Arc<Run>>>,
@@ -58,7 +60,9 @@ impl Serving {
         run.release_argument();
         match &run.owner {
             Owner::Node(request) => {
-                if self.remove_request(request) {
+                let has_lingered =
+                    !self.lingering.is_empty() && self.lingering.remove(&address(run)).is_some();
+                if !has_lingered && self.abilities.remove(request).is_some() {
                     endpoint.respond_to_call(now, request, answer, None);
                 }
             }
@@ -72,10 +76,13 @@ impl Serving {
         }
     }
 
-    /// Returns `false` if it has already been answered or cancelled.
-    #[inline]
-    pub(crate) fn remove_request(&mut self, request: &RunningId) -> bool {
-        self.abilities.remove(request).is_some()
+    /// Ends a call whose handler keeps running. Returns its run, unless the call has already ended.
+    pub(crate) fn linger(&mut self, node: &mut Node, request: &RunningId) -> Option<Arc<Run>> {
+        let run = self.abilities.remove(request)?;
+        let charge = node.charge_handler(request, run.headers());
+        self.lingering
+            .insert(address(&run), (Arc::clone(&run), charge));
+        Some(run)
     }
 
     pub(crate) fn abandon(&self, request: &RunningId, wakes: &mut Wakes) {
@@ -85,8 +92,14 @@ impl Serving {
         }
     }
 
-    pub(crate) fn cancel(&mut self, request: &RunningId, reason: Undelivered, wakes: &mut Wakes) {
-        let run = self.abilities.remove(request);
+    pub(crate) fn cancel(
+        &mut self,
+        node: &mut Node,
+        request: &RunningId,
+        reason: Undelivered,
+        wakes: &mut Wakes,
+    ) {
+        let run = self.linger(node, request);
         wakes.wake(run.map(|run| run.interrupt(Interrupted::Cancelled(reason))));
     }
 
@@ -109,13 +122,13 @@ impl Serving {
 
     /// Responds `forbidden` to the calls that the permissions no longer allow.
     pub(crate) fn revise_rights(&mut self, now: Instant, node: &mut Node, wakes: &mut Wakes) {
-        let denied = self.abilities.extract_if(|_, run| {
+        let denied = self.abilities.iter().filter(|(_, run)| {
             Wish::of(run.kind, &run.name).is_some_and(|wish| !node.may(&run.from, wish))
         });
-        for (request, run) in Vec::from_iter(denied) {
+        for request in Vec::from_iter(denied.map(|(request, _)| request.clone())) {
+            self.cancel(node, &request, Undelivered::Discarded, wakes);
             let forbidden = Answer::not_ok("forbidden", Payload::empty());
             node.respond(now, &request, forbidden, None);
-            wakes.wake([run.interrupt(Interrupted::Cancelled(Undelivered::Discarded))]);
         }
     }
 
@@ -125,8 +138,11 @@ impl Serving {
 
     /// Starts to drain. If this thread is polling an ability's handler, that call is not waited for.
     pub(crate) fn drain(&mut self) {
-        let own = self.abilities.values().find(|run| run.is_current());
-        self.draining.get_or_insert_default().extend(own.cloned());
+        let own = self
+            .ability_handlers()
+            .find(|run| run.is_current())
+            .cloned();
+        self.draining.get_or_insert_default().extend(own);
     }
 
     pub(crate) const fn is_draining(&self) -> bool {
@@ -134,8 +150,26 @@ impl Serving {
     }
 
     pub(crate) fn is_drained(&self) -> bool {
-        let waiting = self.draining.as_deref().unwrap_or_default();
-        let mut running = self.abilities.values();
-        running.all(|run| waiting.iter().any(|own| Arc::ptr_eq(own, run)))
+        self.awaited_calls().next().is_none()
     }
+
+    /// Returns the number of handlers that a drain still waits for.
+    pub(crate) fn undrained(&self) -> usize {
+        self.awaited_calls().count() + self.jobs.len()
+    }
+
+    fn awaited_calls(&self) -> impl Iterator<Item = &Arc<Run>> {
+        let waiting = self.draining.as_deref().unwrap_or_default();
+        self.ability_handlers()
+            .filter(|run| !waiting.iter().any(|own| Arc::ptr_eq(own, run)))
+    }
+
+    fn ability_handlers(&self) -> impl Iterator<Item = &Arc<Run>> {
+        let lingering = self.lingering.values().map(|(run, _)| run);
+        self.abilities.values().chain(lingering)
+    }
+}
+
+fn address(run: &Run) -> usize {
+    std::ptr::from_ref(run).addr()
 }

@@ -34,10 +34,10 @@ forwarded! {
     /// sends no heartbeats but still responds to them. Default 60 s; must not be zero. TCP keepalive
     /// follows the interval, unless [`tcp`](Self::tcp) sets it.
     ///
-    /// Above the [grace period](Self::reconnect_grace), a short outage can lose messages. See [`metered`](Self::metered).
+    /// Above 60 s, it must not exceed the [grace period](Self::reconnect_grace). See [`metered`](Self::metered).
     heartbeat_interval: Option<Duration>;
     /// Sets how long subscribing, unsubscribing and [`disconnect`](crate::NApp::disconnect) wait for a
-    /// response, and how long [`terminate`](crate::NApp::terminate) waits in total. Default 10 s; must not
+    /// response, and how long [`terminate`](crate::NApp::terminate) waits for a link that does not move. Default 10 s; must not
     /// be zero.
     response_timeout: Duration;
     /// Sets how long an inbound connection has to register before it is closed. Default 5 s. Before that, TLS and the

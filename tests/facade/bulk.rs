@@ -125,7 +125,7 @@ over_lines! {
         running.line.refuse(true);
         running.line.cut();
         sees(&running.client, "server-false", LinkState::Offline).await;
-        let (sent, ()) = tokio::join!(running.job.signal_all(stream::iter(0..3)), running.client.terminate());
+        let (sent, _) = tokio::join!(running.job.signal_all(stream::iter(0..3)), running.client.terminate());
         assert_eq!(sent, Err(SendError::Undelivered(Undelivered::Terminated)));
         Ok(())
     }

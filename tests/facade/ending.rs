@@ -191,7 +191,7 @@ async fn ends_all<F: Future<Output = ()>>(net: Net, end: impl FnOnce(NApp) -> F)
 
 over_both! {
     async fn terminate_leaves_nobody_waiting(net: Net) -> Outcome {
-        ends_all(net, async |client: NApp| client.terminate().await).await
+        ends_all(net, async |client: NApp| _ = client.terminate().await).await
     }
 
     async fn terminate_now_leaves_nobody_waiting(net: Net) -> Outcome {

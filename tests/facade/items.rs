@@ -296,7 +296,7 @@ async fn a_run_ends_with_the_reason_of_its_link_or_node_once() -> Outcome {
         match how {
             0 => a.disconnect("b").await?,
             1 => b.disconnect("a").await?,
-            _ => a.terminate().await,
+            _ => _ = a.terminate().await,
         }
         assert_eq!(within("the end", job.next()).await, None);
         let error = job.response::<u64>().await.unwrap_err();

@@ -126,7 +126,7 @@ async fn cycle(n: u32) -> Outcome {
     );
     assert_eq!(stream.next().await, None);
     match n % 3 {
-        0 => client.terminate().await,
+        0 => _ = client.terminate().await,
         1 => client.terminate_now(),
         _ => drop(client),
     }

@@ -223,7 +223,7 @@ async fn a_node_that_ends_during_the_policy_settles_at_once() -> Outcome {
         drop(a);
         answers
     };
-    let ((), answers) = tokio::join!(b.terminate(), answers);
+    let (_, answers) = tokio::join!(b.terminate(), answers);
     assert_eq!(clock.ms(), 0);
     assert!(
         answers

@@ -94,6 +94,88 @@ async fn a_handler_that_drains_its_app_does_not_wait_for_itself() -> Outcome {
     Ok(())
 }
 
+/// Returns a server whose ability and job `linger` take 5 s, after an early response if their argument says so.
+fn lingering(server: Builder) -> Builder {
+    let ability = async |ctx: AbilityContext, is_early: bool| {
+        if is_early {
+            ctx.respond(&0).await?;
+        }
+        wait(5000).await
+    };
+    let job = async |ctx: JobContext, is_early: bool| {
+        if is_early {
+            ctx.respond(&0).await?;
+        }
+        wait(5000).await
+    };
+    let server = server.ability("linger", ability).job("linger", job);
+    server.config(|config| config.max_requests(1))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_that_outlives_its_request_counts_until_it_ends() -> Outcome {
+    for (is_job, is_early) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (server, caller) = pair(&memory(), lingering).await;
+        let start = async || match is_job {
+            true => drop(caller.run("server", "linger", &is_early).await),
+            false => drop(under_way(
+                caller.request::<u32>("server", "linger", &is_early),
+            )),
+        };
+        let reconnect = async || {
+            caller.disconnect("server").await.unwrap();
+            caller.connect(target(&server)).await.unwrap();
+        };
+        let clock = Clock::start();
+        start().await;
+        clock.reach(1.0).await;
+        if !is_early {
+            reconnect().await;
+        }
+        let refused = caller.request::<u32>("server", "wait", &0).await;
+        assert_eq!(
+            refused.unwrap_err().to_string(),
+            "refused: too many open requests from this caller: retry later or raise max_requests"
+        );
+        clock.reach(6.0).await;
+        assert_eq!(caller.request::<u32>("server", "wait", &0).await, Ok(0));
+
+        clock.reach(7.0).await;
+        start().await;
+        clock.reach(8.0).await;
+        caller.terminate().await;
+        assert!(server.drain(10_000 * MS).await.is_empty());
+        assert!(clock.is_at(12.0), "{clock:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_returns_the_handlers_that_outlast_it() {
+    let (server, caller) = pair(&memory(), |server| server).await;
+    let _calls =
+        [500, 60_000, 60_000].map(|ms| under_way(caller.request::<u32>("server", "wait", &ms)));
+    sleep(100 * MS).await;
+    assert_eq!(server.drain(1000 * MS).await.handlers, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn terminate_returns_the_events_that_an_offline_subscriber_has_missed() -> Outcome {
+    let (server, caller) = pair(&memory(), |server| server).await;
+    let _events = caller.subscribe("server", "news").await?;
+    caller.terminate_now();
+    sleep(100 * MS).await;
+    for n in 0..3 {
+        assert_eq!(server.emit("news", &n)?, 1);
+    }
+    let left = server.terminate().await;
+    assert_eq!(
+        (left.subscribers, left.events),
+        (vec![caller.app_id().clone()], 3)
+    );
+    Ok(())
+}
+
 #[tokio::test(start_paused = true)]
 async fn load_balanced_calls_move_away_from_an_app_that_drains() -> Outcome {
     let net = memory();
@@ -185,7 +267,7 @@ fn an_app_that_outlives_its_runtime_fails_with_terminated() -> Outcome {
                 ),
                 "{connected:?}"
             );
-            assert_eq!(client.terminate().now_or_never(), Some(()));
+            assert!(client.terminate().now_or_never().is_some());
         }));
         open()?;
     }

@@ -312,7 +312,7 @@ async fn ends<F: Future<Output = ()>>(
 async fn terminate_settles_every_waiter_within_the_shared_limit() -> Outcome {
     // App b never answers; d answers its unregister at once.
     ends(
-        async |a: NApp| a.terminate().await,
+        async |a: NApp| _ = a.terminate().await,
         10.0,
         Cause::Unregistered,
     )

@@ -61,14 +61,14 @@ async fn terminate_waits_for_the_commit_and_logs_what_stays_unconfirmed(
     let mut terminating = Box::pin(caller.terminate());
     waits(1, &mut terminating).await;
     cluster.database.set(Mode::Healthy);
-    within(1, terminating).await;
+    assert_eq!(within(1, terminating).await.jobs, 0);
     assert_eq!(count_logged("handle was dropped"), 0);
 
     let second = cluster.caller("second").await;
     cluster.database.set(Mode::Stalled);
     drop(send(&second, "stalled").await);
     pass(1).await;
-    within(3, second.terminate()).await;
+    assert_eq!(within(3, second.terminate()).await.jobs, 1);
     assert_eq!(count_logged("handle was dropped"), 1);
     assert_logged(&["handle was dropped", "stalled", "terminated"]);
     Ok(())

@@ -73,7 +73,7 @@ async fn terminate_refuses_only_new_jobs_while_it_waits_for_unconfirmed_ones(
     cluster.disk("a").state().latency = secs(60);
     drop(submit(&caller, work(1, 1)).await);
     let began = Instant::now();
-    let ((), (late, health)) = tokio::join!(caller.terminate(), async {
+    let (_, (late, health)) = tokio::join!(caller.terminate(), async {
         pass(1.0).await;
         let late = async { result(caller.run("a", "work", &work(2, 1)).key(key(2)).await?).await };
         (late.await, caller.health("a").await)

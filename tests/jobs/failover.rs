@@ -2,7 +2,9 @@
 
 use nacp::{Builder, Job, NApp};
 
-use crate::cluster::{Cluster, Outcome, dispatch, pass, result, results, secs};
+use crate::cluster::{
+    Cluster, Outcome, dispatch, dispatch_idempotent, pass, result, results, secs,
+};
 use crate::work::work;
 
 in_each_topology! {
@@ -12,6 +14,7 @@ in_each_topology! {
     independent_dispatchers_use_the_specified_hash,
     a_dispatchers_own_outage_does_not_count_against_the_holder,
     failover_waits_for_the_configured_delay_and_stops_the_old_run,
+    a_started_job_leaves_an_unreachable_worker_only_after_the_grace_period,
     a_superseded_run_is_stopped_after_its_link_has_expired,
     work_fails_at_the_attempt_limit,
     a_drain_is_not_a_failed_attempt,
@@ -28,7 +31,7 @@ const WORKERS: [&str; 3] = ["a", "b", "c"];
 async fn held_by_a(cluster: &mut Cluster, configure: fn(Builder) -> Builder) -> (NApp, Job) {
     cluster.worker("a").await;
     let caller = cluster.caller_with("caller", configure).await;
-    let job = dispatch(&caller, work(1, 300));
+    let job = dispatch_idempotent(&caller, work(1, 300));
     job.accepted().await.unwrap();
     cluster.worker("b").await;
     (caller, job)
@@ -130,6 +133,22 @@ async fn failover_waits_for_the_configured_delay_and_stops_the_old_run(
     assert_eq!(caller.jobs("a").await?, []);
     assert_eq!(result(job).await, Ok(1));
     assert_eq!(cluster.runs.completed(), [1]);
+    Ok(())
+}
+
+async fn a_started_job_leaves_an_unreachable_worker_only_after_the_grace_period(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.worker("a").await;
+    let job = dispatch(&cluster.caller("caller").await, work(1, 3000));
+    job.accepted().await?;
+    cluster.worker("b").await;
+    cluster.network.isolate("a");
+    pass(119.0).await;
+    assert_eq!(cluster.runs.workers(), ["a"]);
+    pass(2.0).await;
+    assert_eq!(cluster.runs.workers(), ["a", "b"]);
+    assert_eq!(result(job).await, Ok(1));
     Ok(())
 }
 
@@ -237,7 +256,7 @@ async fn work_that_a_draining_worker_refuses_moves(cluster: &mut Cluster) -> Out
     let caller = cluster.caller("caller").await;
     let running = caller.run_any::<u32>("work", &work(1, 10)).start()?;
     pass(1.0).await;
-    tokio::spawn(async move { worker.drain(secs(30)).await });
+    tokio::spawn(async move { _ = worker.drain(secs(30)).await });
     pass(1.0).await;
     let refused = caller.run_any::<u32>("work", &work(2, 1)).start()?;
     pass(1.0).await;

@@ -96,9 +96,9 @@ async fn every_kind_of_shutdown_completes_earlier_and_later_waits() {
         let mut early = tokio::spawn(async move { early.draining().await });
         timeout(LIMIT, &mut early).await.unwrap_err();
         match kind {
-            0 => server.drain(LIMIT).await,
+            0 => _ = server.drain(LIMIT).await,
             1 => server.finish_jobs(LIMIT).await,
-            2 => server.terminate().await,
+            2 => _ = server.terminate().await,
             _ => server.terminate_now(),
         }
         timeout(LIMIT, early).await.unwrap().unwrap();

@@ -117,7 +117,7 @@ impl Deploy {
     async fn drain(&self) -> JoinHandle<()> {
         sleep(secs(1)).await;
         let old = self.old.clone();
-        let draining = tokio::spawn(async move { old.drain(secs(DAY)).await });
+        let draining = tokio::spawn(async move { _ = old.drain(secs(DAY)).await });
         sleep(ms(1)).await;
         draining
     }

@@ -111,9 +111,13 @@ async fn each_item_arrives_once_through_each_kind_of_failure_on_each_route() {
             match n {
                 1 | 2 => site.network.isolate("client"),
                 3 => site.network.isolate("server"),
-                4 => assert_eq!(soon(server.drain(secs(60))).await, Some(())),
+                4 => assert!(
+                    soon(server.drain(secs(60)))
+                        .await
+                        .is_some_and(|left| left.is_empty())
+                ),
                 5 | 6 => server.terminate_now(),
-                _ => server.terminate().await,
+                _ => _ = server.terminate().await,
             }
             site.level.send_replace(n);
             sleep(secs(outage)).await;
@@ -216,8 +220,8 @@ async fn a_shutdown_is_never_the_end_of_a_resumable_method() {
         let mut plain = client.hasty();
         assert_eq!(plain.recv().await, Ok(Some(1)));
         match is_drain {
-            true => server.drain(secs(60)).await,
-            false => server.terminate().await,
+            true => _ = server.drain(secs(60)).await,
+            false => _ = server.terminate().await,
         }
         assert_eq!(
             plain.recv().await.unwrap_err().to_string(),
@@ -236,7 +240,11 @@ async fn a_drain_waits_for_no_resumable_download_even_if_it_is_unread_or_offline
     site.network.isolate("absent");
     site.level.send_replace(5);
     assert_eq!(site.running().await, 2);
-    assert_eq!(soon(server.drain(secs(600))).await, Some(()));
+    assert!(
+        soon(server.drain(secs(600)))
+            .await
+            .is_some_and(|left| left.is_empty())
+    );
     assert_eq!(site.running().await, 0);
 }
 

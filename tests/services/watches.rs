@@ -90,9 +90,9 @@ async fn an_unread_watch_is_current_after_each_kind_of_failure_on_each_route() {
             match n {
                 1 | 2 => site.network.isolate("client"),
                 3 => site.network.isolate("server"),
-                4 => server.drain(secs(60)).await,
+                4 => _ = server.drain(secs(60)).await,
                 5 | 6 => server.terminate_now(),
-                _ => server.terminate().await,
+                _ => _ = server.terminate().await,
             }
             site.level.send_replace(n);
             sleep(secs(outage)).await;
@@ -150,7 +150,11 @@ async fn a_drain_waits_for_no_watch_whether_it_is_open_opening_or_offline() {
     site.network.isolate("absent");
     site.level.send_replace(1);
     assert_eq!(site.running().await, 2);
-    assert_eq!(soon(server.drain(secs(600))).await, Some(()));
+    assert!(
+        soon(server.drain(secs(600)))
+            .await
+            .is_some_and(|left| left.is_empty())
+    );
     assert_eq!(site.running().await, 0);
 }
 
@@ -510,5 +514,9 @@ async fn a_drain_does_not_wait_for_the_queued_watch_of_an_offline_client() {
         (Ok(7), None)
     );
     site.network.isolate("client");
-    assert_eq!(soon(server.drain(secs(600))).await, Some(()));
+    assert!(
+        soon(server.drain(secs(600)))
+            .await
+            .is_some_and(|left| left.is_empty())
+    );
 }

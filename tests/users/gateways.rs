@@ -26,7 +26,7 @@ async fn the_next_user_of_an_id_gets_nothing_of_the_last_one() {
         let job = ann.export("report").await;
         assert_eq!(ann.whoami("kept").await.unwrap(), "user:ann");
         match is_terminated {
-            true => ann.app.terminate().await,
+            true => _ = ann.app.terminate().await,
             false => ann.app.terminate_now(),
         }
 

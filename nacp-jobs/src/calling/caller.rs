@@ -20,7 +20,7 @@ use nacp_link::{Answer, Refused, Token, Undelivered};
 use nacp_proto::{AppId, RequestKind, Signal};
 
 use super::submission::Submission;
-use crate::decision::{Repeat, Routing, is_transient};
+use crate::decision::{Routing, is_transient};
 use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
@@ -64,6 +64,8 @@ pub(crate) enum Note {
     },
     /// An unassigned keyed call has been aborted.
     Aborted,
+    /// An assigned keyed call has been aborted, and its worker does not know yet.
+    Aborting,
     Finished {
         is_answered: bool,
     },
@@ -94,6 +96,8 @@ pub(crate) struct Caller {
     hold_notes: VecDeque<(CallId, HoldNote)>,
     /// The losses that have been reported to the driver, until it reads them or releases their calls.
     unread: HashMap<CallId, Loss>,
+    /// How many losses have been logged.
+    lost: u64,
     detached: Detached,
 }
 
@@ -131,20 +135,11 @@ impl Caller {
     }
 
     /// Creates a call that waits at the dispatcher.
-    pub(crate) fn create(
-        &mut self,
-        io: &mut Io,
-        submission: Submission,
-        place: u64,
-        is_idempotent: bool,
-    ) -> CallId {
+    pub(crate) fn create(&mut self, io: &mut Io, submission: Submission, place: u64) -> CallId {
         let (id, mut call) = (
             CallId(io.next_id()),
             Call::new(io, submission, Routing::Any),
         );
-        if is_idempotent && !call.has_key() {
-            call.repeat = Repeat::Idempotent;
-        }
         call.status.place = Some(place);
         call.refresh(io, id);
         self.calls.insert(id, Box::new(call));
@@ -407,6 +402,8 @@ impl Caller {
         let Some(call) = self.calls.get_mut(&id) else {
             return;
         };
+        let is_assigned =
+            call.has_key() && !matches!(call.state, State::Unassigned | State::Finished);
         if call.state.has_request() && !call.withdraw(io) {
             call.signals.push(io, Signal::Abort, None);
             call.refresh(io, id);
@@ -423,6 +420,9 @@ impl Caller {
             self.apply(io, id, Input::Reopen);
         } else {
             self.apply(io, id, Input::Resubmit);
+        }
+        if is_assigned {
+            self.note(id, Note::Aborting);
         }
     }
 

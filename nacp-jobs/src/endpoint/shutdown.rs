@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use nacp_link::Token;
+use nacp_link::{Leftovers, Token};
 
 use super::Endpoint;
 use crate::io::{Alarm, DRAIN_CHECK, Timer};
@@ -77,6 +77,13 @@ impl Endpoint {
             Some(shutdown.deadline),
         );
         self.advance_shutdown();
+    }
+
+    /// Returns the events and the jobs that [`terminate`](Self::terminate) has left. Call it once its token has settled and the effects are drained.
+    pub fn leftovers(&mut self) -> Leftovers {
+        let mut left = self.io.node.leftovers().clone();
+        left.jobs = self.caller.existing().map_or(0, |it| it.lost());
+        left
     }
 
     /// Returns whether [`terminate`](Self::terminate) has stopped waiting for workers. [`Effect::Transmit`](crate::Effect::Transmit)

@@ -15,6 +15,7 @@ use hashbrown::HashMap;
 use nacp_proto::{Body, Message, MessageId, MessageType, Response};
 
 use super::context::Context;
+use super::flush::Flush;
 use crate::ids::sorted_ids;
 use crate::out::Out;
 use crate::record::Record;
@@ -42,6 +43,8 @@ struct Ending {
     has_listed_started: bool,
     /// When our unregister is repeated.
     next_unregister: Option<Instant>,
+    /// Set once we leave.
+    flush: Option<Flush>,
 }
 
 /// The waiter for a response.
@@ -302,11 +305,14 @@ impl Calls {
 
     // ---- disconnecting
 
-    pub(super) fn await_disconnect(&mut self, token: Option<Token>) {
-        self.ending
-            .get_or_insert_default()
-            .disconnects
-            .extend(token);
+    pub(super) fn await_disconnect(&mut self, token: Option<Token>, flush: Flush) {
+        let ending = self.ending.get_or_insert_default();
+        ending.disconnects.extend(token);
+        ending.flush.get_or_insert(flush);
+    }
+
+    pub(super) fn flush(&mut self) -> Option<&mut Flush> {
+        self.ending.as_mut()?.flush.as_mut()
     }
 
     pub(super) fn next_unregister(&self) -> Option<Instant> {
@@ -317,9 +323,12 @@ impl Calls {
         self.ending.get_or_insert_default().next_unregister = at;
     }
 
-    pub(super) fn complete_disconnects(&mut self, out: &mut Out) {
+    pub(super) fn complete_disconnects(&mut self, has_missed_events: bool, out: &mut Out) {
         for token in self.ending.take().into_iter().flat_map(|it| it.disconnects) {
-            out.delivered(Some(token));
+            match has_missed_events {
+                true => out.undelivered(Some(token), Undelivered::PeerGone),
+                false => out.delivered(Some(token)),
+            }
         }
     }
 

@@ -82,6 +82,9 @@ impl Link {
     /// Starts the ACK timeout of a record that the transport has accepted.
     #[inline]
     pub(crate) fn accepted(&mut self, place: Place, connection: u32, out: &mut Out) {
+        if self.is_leaving() {
+            self.note_flushed(place, out.now());
+        }
         match self.outbound.accept(&self.cx, place, connection, out) {
             Acceptance::Stale => {}
             // Only the deadline is new, which needs no full update.
@@ -112,6 +115,7 @@ impl Link {
         let Some(record) = self.outbound.acknowledge(&self.cx, id, out) else {
             return self.liveness.marker_arrived(&self.cx, id, out);
         };
+        self.outbound.confirm(&record);
         if record.repeats_notice {
             self.notify_abandoned(id, out);
         }

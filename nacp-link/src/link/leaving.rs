@@ -1,20 +1,20 @@
 //! The unregister in both directions, with the requests that it gives back, and departures from a draining app (specification, 4.5,
-//! 4.9 and 4.10).
+//! 4.9, 4.10 and section 12).
 
 use std::time::{Duration, Instant};
 
 use nacp_proto::{Body, MessageId, Payload, Response};
-use nacp_queue::Rank;
+use nacp_queue::{Place, Rank};
 
 use super::Link;
 use super::calls::{CallKind, Waiter};
 use super::state::State;
-use crate::Undelivered;
 use crate::answer::is_unavailable;
 use crate::farewell::{ENVELOPE, Farewell};
 use crate::out::{self, Out};
-use crate::peer::Peer;
+use crate::peer::{Peer, is_within};
 use crate::report::Reason;
+use crate::{Cause, Leftovers, Undelivered};
 
 /// A gateway may lose the unregister, and its ACK timeout ends the link without a replay.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ impl Link {
     pub(crate) fn repeat_unregister(&mut self, peer: Option<&mut Peer>, out: &mut Out) {
         self.calls.set_next_unregister(self.next_repeat(out));
         if let Some((peer, record)) = peer.zip(self.outbound.pending_unregister()) {
-            peer.send_encoded(record.encoded.clone(), out);
+            peer.send_encoded(&self.cx.app, record.encoded.clone(), out);
         }
     }
 
@@ -118,6 +118,58 @@ impl Link {
             return None;
         };
         Some(since)
+    }
+}
+
+/// Flushing the messages ahead of our unregister (specification, 12.5 and 12.6).
+impl Link {
+    /// At a gateway, notes a message that is passed on to the app.
+    pub(crate) fn handle_relayed(&mut self, body: &Body) {
+        self.outbound.handle_relayed(body);
+    }
+
+    pub(super) fn note_flushed(&mut self, place: Place, now: Instant) {
+        if let Some(flush) = self.calls.flush()
+            && !self.outbound.is_unregister(place)
+        {
+            flush.accepted = Some(now);
+        }
+    }
+
+    /// Defers the expired timeout of our unregister if that waits behind messages which move. Returns whether it did.
+    pub(crate) fn defer_leaving(&mut self, route: Option<&Peer>, out: &Out) -> bool {
+        let (Some(flush), State::Leaving { deadline, .. }) =
+            (self.calls.flush(), &mut self.cx.state)
+        else {
+            return false;
+        };
+        let (window, now) = (self.cx.config.response_timeout, out.now());
+        let has_moved = is_within(flush.accepted, window, now)
+            || self.liveness.has_heard(window, now)
+            || self.liveness.has_moved(window, now)
+            || route.is_some_and(|route| route.has_moved(window, now));
+        *deadline = flush.deferred(out);
+        has_moved && deadline.is_some() && !self.outbound.is_flushed()
+    }
+
+    /// Returns whether this node's own end of the link may lose events, and reports that.
+    pub(super) fn report_missed_events(&mut self, cause: Cause, out: &mut Out) -> bool {
+        let is_own_end = out.is_terminating() || self.calls.flush().is_some();
+        if !is_own_end || cause == Cause::Unregistered {
+            return false;
+        }
+        self.flush_events(out);
+        let Some(queued) = self.outbound.missed_events() else {
+            return false;
+        };
+        if out.is_terminating() {
+            out.leftovers.add_subscriber(&self.cx.app, queued);
+        } else {
+            let mut left = Leftovers::default();
+            left.add_subscriber(&self.cx.app, queued);
+            left.log_events();
+        }
+        true
     }
 }
 

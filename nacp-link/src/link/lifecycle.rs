@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use nacp_proto::PeerInfo;
 
-use super::Link;
 use super::outbound::Evidence;
 use super::session::Continuity;
 use super::state::{Route, Trigger};
+use super::{Flush, Link};
 use crate::exposure::feeds_back;
 use crate::out::Out;
 use crate::report::Reason;
@@ -63,6 +63,7 @@ impl Link {
         } else {
             Undelivered::PeerGone
         };
+        let has_missed_events = self.report_missed_events(cause, out);
         out.timers.clear(&mut self.alarm);
         if cause == Cause::Unregistered && self.gateway().is_some() {
             // Late copies of these requests must be older than any of the next link.
@@ -74,7 +75,7 @@ impl Link {
         // Wakes the senders that wait for capacity, or for the app's return.
         out.tell(Event::Room(self.cx.app.clone()));
         self.transition(Trigger::Drop, cause, None, out);
-        self.calls.complete_disconnects(out);
+        self.calls.complete_disconnects(has_missed_events, out);
     }
 
     /// Empties the outbox, and ends our calls and subscriptions.
@@ -85,11 +86,11 @@ impl Link {
     }
 
     /// Unregisters after the queued messages, if the link is online. The token settles when the link is dropped.
-    pub(crate) fn leave(&mut self, token: Option<Token>, out: &mut Out) {
+    pub(crate) fn leave(&mut self, token: Option<Token>, flush: Flush, out: &mut Out) {
         out.touch(self.cx.key);
-        self.calls.await_disconnect(token);
+        self.calls.await_disconnect(token, flush);
         let was_leaving = self.is_leaving();
-        let deadline = out.after(self.cx.config.response_timeout);
+        let deadline = flush.timeout;
         self.transition(Trigger::Leave { deadline }, Cause::Disconnecting, None, out);
         if self.is_leaving() && !was_leaving {
             self.send_unregister(out);

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use nacp_proto::MessageId;
 
 use crate::out::{Out, is_aside};
-use crate::peer::EXPIRY;
+use crate::peer::{EXPIRY, is_within};
 use delay::Delay;
 use heartbeat::Heartbeat;
 use keepalive::Silence;
@@ -92,6 +92,10 @@ impl Liveness {
     #[inline]
     pub(crate) const fn hear(&mut self, now: Instant) {
         self.heard = Some(now);
+    }
+
+    pub(super) fn has_heard(&self, window: Duration, now: Instant) -> bool {
+        is_within(self.heard, window, now)
     }
 
     /// Returns when a deadline takes effect.

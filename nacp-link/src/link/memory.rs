@@ -1,8 +1,9 @@
 //! What a link is charged for, and its share of the node's memory (specification, section 6.2).
 
-use nacp_proto::{Account, AppId, Charge, Decl, RequestOptions, headers_len};
+use nacp_proto::{Account, AppId, Charge, Decl, Headers, RequestOptions, headers_len};
 
 use crate::consumer::Consumer;
+use crate::lingering::Lingering;
 use crate::retained::Retained;
 
 // The approximate overhead of each item, in bytes.
@@ -131,6 +132,19 @@ impl Memory {
         self.blame(used, free)
     }
 
+    /// As [`shortage`](Self::shortage), with the handlers that linger.
+    pub(super) fn shortage_with(
+        &self,
+        consumer: &Consumer,
+        lingering: &Lingering,
+    ) -> Option<&'static str> {
+        let (used, free) = self.share();
+        self.blame(
+            used + lingering.bytes_of(consumer),
+            free.saturating_sub(lingering.bytes()),
+        )
+    }
+
     /// As [`shortage`](Self::shortage), with the retained arguments and `uncharged` further bytes of the consumer.
     pub(crate) fn shortage_to_retain(
         &self,
@@ -185,8 +199,15 @@ pub(super) fn cost_of_decl(decl: &Decl) -> u32 {
 
 #[inline]
 pub(super) fn cost_of_headers(options: Option<&RequestOptions>) -> u64 {
-    options.map_or(0, |options| {
-        let headers = &options.headers;
-        (headers_len(headers) + headers.len() * HEADER_COST) as u64
-    })
+    options.map_or(0, |options| header_bytes(&options.headers))
+}
+
+/// Returns what a request's handler takes besides a large argument.
+pub(crate) fn cost_of_handler(headers: &Headers) -> u64 {
+    REQUEST_COST + header_bytes(headers)
+}
+
+#[inline]
+fn header_bytes(headers: &Headers) -> u64 {
+    (headers_len(headers) + headers.len() * HEADER_COST) as u64
 }

@@ -9,6 +9,7 @@
 //! A notify leaves when the transport accepts it. A replay has the same ids, by which the app deduplicates it.
 
 mod capacity;
+mod confirmation;
 mod encoding;
 mod overtaking;
 mod poison;
@@ -32,7 +33,8 @@ use crate::out::{self, Out};
 use crate::record::Record;
 use crate::report::{MessageReport, Reason};
 use capacity::Backpressure;
-use overtaking::WaitingSignal;
+use confirmation::Confirmation;
+use overtaking::RelayedSignal;
 use poison::PoisonDetector;
 
 #[derive(Debug)]
@@ -42,8 +44,11 @@ pub(crate) struct Outbound {
     connection: u32,
     poison: PoisonDetector,
     backpressure: Backpressure,
+    confirmation: Confirmation,
     /// Oldest first.
-    waiting_signals: VecDeque<WaitingSignal>,
+    waiting_signals: VecDeque<RelayedSignal>,
+    /// The pauses (`true`) and resumes that have left the backlog on this route through a gateway, oldest first.
+    pauses: VecDeque<(Place, bool)>,
     /// Counts the payloads that are charged once for all links that hold them.
     shared: Option<Account>,
     submitted: u64,
@@ -58,7 +63,9 @@ impl Outbound {
             connection: 0,
             poison: PoisonDetector::default(),
             backpressure: Backpressure::default(),
+            confirmation: Confirmation::default(),
             waiting_signals: VecDeque::new(),
+            pauses: VecDeque::new(),
             shared: None,
             submitted: 0,
             replayed: 0,
@@ -164,9 +171,9 @@ impl Outbound {
         false
     }
 
-    pub(super) fn set_at_most_once(&mut self, id: &MessageId) {
+    pub(super) fn set_at_most_once(&mut self, id: &MessageId, is_at_most_once: bool) {
         if let Some(record) = self.get_mut(id) {
-            record.is_at_most_once = true;
+            record.is_at_most_once = is_at_most_once;
         }
     }
 
@@ -219,6 +226,11 @@ impl Outbound {
             .iter()
             .find(|(_, it)| it.message_type == MessageType::Unregister)?;
         (self.outbox.part(place) == Some(Part::AckPending)).then_some(record)
+    }
+
+    pub(super) fn is_unregister(&self, place: Place) -> bool {
+        let record = self.outbox.get(place);
+        record.is_some_and(|it| it.message_type == MessageType::Unregister)
     }
 
     /// A new instance of the app has received nothing, so accepted records may be replayed to it.

@@ -9,6 +9,7 @@ use super::calls::{self, ABANDON, CallKind};
 use super::inbound::{self, Granted};
 use super::segments::SEGMENT;
 use crate::out::Out;
+use crate::peer::QUEUE_PROBE;
 use crate::report::{MessageReport, Reason, Subject};
 use crate::{Event, PeerId, Requested, Tell};
 
@@ -178,7 +179,11 @@ impl Link {
             self.handle_sentinel_response(response.outcome.is_ok(), out);
             return false;
         }
-        if self.outbound.acknowledge(&self.cx, parent, out).is_some() {
+        if let Some(record) = self.outbound.acknowledge(&self.cx, parent, out) {
+            // A gateway refuses in the name of an app that has received nothing.
+            if response.outcome.is_ok() {
+                self.outbound.confirm(&record);
+            }
             self.liveness.handle_proof(parent, out.now());
         }
         let Some(call) = self.calls.remove(parent) else {
@@ -219,7 +224,8 @@ impl Link {
     /// Handles a response that no call waits for. Returns `false` if it has no use.
     fn handle_unawaited(&mut self, response: &Response, out: &mut Out) -> bool {
         let parent = &response.parent_id;
-        self.liveness.probe_answered(parent)
+        *parent == QUEUE_PROBE
+            || self.liveness.probe_answered(parent)
             || self.liveness.marker_arrived(&self.cx, parent, out)
             || (Granted::is_in(response) && self.unsubscribe_orphan(parent, out))
     }

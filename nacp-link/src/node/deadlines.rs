@@ -47,7 +47,12 @@ impl Node {
         let is_late = late >= LATE && !link.liveness().was_postponed_to(at);
         match due {
             Due::Grace => self.drop_link(key, Cause::GraceEnded),
-            Due::Leaving => self.drop_link_and_close(key, Cause::Disconnecting, Close::Abort),
+            Due::Leaving => {
+                let route = link.peer().and_then(|peer| self.peers.get(peer));
+                if !link.defer_leaving(route.map(Box::as_ref), &self.out) {
+                    self.drop_link_and_close(key, Cause::Disconnecting, Close::Abort);
+                }
+            }
             Due::Unregister => {
                 let peer = link.peer().and_then(|peer| self.peers.get_mut(peer));
                 link.repeat_unregister(peer.map(Box::as_mut), &mut self.out);

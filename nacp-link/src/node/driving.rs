@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use slotmap::SlotMap;
 
-use super::Node;
 use super::ending::Phase;
 use super::evicted::EvictedLinks;
 use super::gateway::{Fabric, Senders, Watchers};
@@ -13,6 +12,7 @@ use super::memory::Memory;
 use super::registration::{Admission, Admitted, Dials};
 use super::routing::{Absences, Gateways, Links, Refusals};
 use super::users::Departed;
+use super::{Node, declarations};
 use crate::login::Logins;
 use crate::out::Out;
 use crate::{Config, ConfigError, Event, Transmit};
@@ -34,7 +34,8 @@ impl Node {
         seed: [u8; 32],
     ) -> Result<Self, ConfigError> {
         config.validate()?;
-        config.warn_of_short_grace();
+        let brief_decl = declarations::in_brief(&config.decl);
+        declarations::check(&brief_decl, &config)?;
         let mut out = Out::new(config.app_id.clone(), (now, unix_ms), seed);
         let fabric = (config.is_gateway && config.has_fabric).then(|| Fabric::new(&mut out));
         let memory = Memory::new(&config);
@@ -47,6 +48,7 @@ impl Node {
             fabric: fabric.map(Box::new),
             instance: out.begin_instance(),
             config: Arc::new(config),
+            brief_decl,
             out,
             peers: SlotMap::with_key(),
             admission: Admission::default(),
@@ -59,7 +61,7 @@ impl Node {
             gateways: Gateways::default(),
             refusals: Refusals::default(),
             absences: Absences::default(),
-            phase: Phase::Running,
+            phase: Phase::Running { flush_limit: None },
             delivery: None,
             deferred_updates: 0,
         })

@@ -1,23 +1,27 @@
 //! Disconnecting and termination (specification, sections 4.5 and 12).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nacp_proto::{AppId, Body, Close};
 
 use super::Node;
 use crate::farewell::Farewell;
 use crate::ids::LinkKey;
+use crate::link::Flush;
 use crate::timers::{Alarm, Timer};
-use crate::{Cause, DialError, Event, LinkState, RunningId, Token};
+use crate::{Cause, DialError, Event, Leftovers, LinkState, RunningId, Token};
 
 /// The progress of a shutdown.
 #[derive(Debug)]
 pub(super) enum Phase {
-    Running,
+    Running {
+        /// Replaces the default limit of a termination's flush.
+        flush_limit: Option<Duration>,
+    },
     /// Waits for the answers to its unregisters.
     Terminating {
         tokens: Vec<Token>,
-        limit: Option<Instant>,
+        flush: Flush,
         alarm: Alarm,
     },
     Ended,
@@ -42,8 +46,9 @@ impl Node {
     }
 
     /// Unregisters from an app after the messages already queued, and cancels any connection attempt. New sends fail
-    /// with `peer-gone`. The token settles as delivered when the link is dropped: on the response, after the response
-    /// timeout, or at once if the link is offline or unknown.
+    /// with `peer-gone`. The token settles when the link is dropped: on the response, at the timeouts of
+    /// [`terminate`](Self::terminate), or at once if the link is offline or unknown. It settles as `peer-gone` if the app may
+    /// have missed events, and otherwise as delivered.
     pub fn disconnect(&mut self, now: Instant, app: &AppId, token: Option<Token>) {
         self.out.set_now(now);
         self.gateways.forget_choice(app);
@@ -54,17 +59,17 @@ impl Node {
         }
         self.links.release_id(app);
         match self.links.key(app) {
-            Some(key) => self.leave(key, token),
+            Some(key) => self.leave(key, token, Flush::new(&self.config, None, &self.out)),
             None => self.out.delivered(token),
         }
         self.update_touched();
     }
 
-    fn leave(&mut self, key: LinkKey, token: Option<Token>) {
+    fn leave(&mut self, key: LinkKey, token: Option<Token>, flush: Flush) {
         let Some(link) = self.links.get_mut(key) else {
             return self.out.delivered(token);
         };
-        link.leave(token, &mut self.out);
+        link.leave(token, flush, &mut self.out);
         if link.state() != LinkState::Online {
             self.leave_half_open(key);
             self.drop_link(key, Cause::Disconnecting);
@@ -82,7 +87,8 @@ impl Node {
             let id = self.out.id();
             let message = self.out.message(id, link.app(), Body::Unregister);
             let farewell = Farewell::payload(link.session().id(), Some(Vec::new()));
-            peer.send_encoded(message.encode_with_payload(&farewell), &mut self.out);
+            let encoded = message.encode_with_payload(&farewell);
+            peer.send_encoded(link.app(), encoded, &mut self.out);
         }
     }
 
@@ -96,25 +102,24 @@ impl Node {
         leaving.is_some()
     }
 
-    /// Shuts down gracefully: drops offline links, unregisters from online ones within one response timeout, then acts
-    /// like [`terminate_now`](Self::terminate_now). The token settles as delivered at the end.
+    /// Shuts down gracefully: drops offline links, unregisters from online ones after their queued messages, then acts
+    /// like [`terminate_now`](Self::terminate_now). The token settles as delivered at the end, when [`leftovers`](Self::leftovers) is complete.
+    ///
+    /// It waits for one response timeout or, while a link's messages move, for up to six. The strict policy allows only one.
     pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
         self.out.set_now(now);
-        match &mut self.phase {
+        let flush = match &mut self.phase {
             Phase::Ended => return self.out.delivered(token),
             Phase::Terminating { tokens, .. } => return tokens.extend(token),
-            Phase::Running => {}
-        }
+            Phase::Running { flush_limit } => Flush::new(&self.config, *flush_limit, &self.out),
+        };
         self.out.begin_termination();
-        let (limit, mut alarm) = (
-            self.out.after(self.config.response_timeout),
-            Alarm::of(Timer::Node),
-        );
-        self.out.timers.set(&mut alarm, limit);
+        let mut alarm = Alarm::of(Timer::Node);
+        self.out.timers.set(&mut alarm, flush.limit);
         let tokens = token.into_iter().collect();
         self.phase = Phase::Terminating {
             tokens,
-            limit,
+            flush,
             alarm,
         };
         self.close_unregistered();
@@ -122,10 +127,23 @@ impl Node {
         let keys = self.links.keys();
         let others = keys.filter(|key| !self.gateways.contains(*key));
         for key in others.collect::<Vec<_>>() {
-            self.leave(key, None);
+            self.leave(key, None, flush);
         }
         self.link_dropped();
         self.update_touched();
+    }
+
+    /// Lets a later [`terminate`](Self::terminate) flush for this long instead, but at least for one response timeout.
+    #[doc(hidden)]
+    pub const fn set_flush_limit(&mut self, limit: Duration) {
+        if let Phase::Running { flush_limit } = &mut self.phase {
+            *flush_limit = Some(limit);
+        }
+    }
+
+    /// Returns the events that the termination has left. The node knows nothing of jobs and handlers.
+    pub const fn leftovers(&self) -> &Leftovers {
+        &self.out.leftovers
     }
 
     /// Stops immediately: settles every token as `terminated` and closes every connection.
@@ -137,33 +155,34 @@ impl Node {
 
     /// One link less: while the node terminates, that may have been the last thing to wait for.
     pub(super) fn link_dropped(&mut self) {
-        if !matches!(self.phase, Phase::Terminating { .. }) {
+        let Phase::Terminating { flush, .. } = self.phase else {
             return;
-        }
+        };
         if self.links.len() == 0 {
             return self.end(Close::Flush);
         }
         if self.links.len() <= self.gateways.all().len() {
             for gateway in self.gateways.all().to_vec() {
-                self.leave(gateway, None);
+                self.leave(gateway, None, flush);
             }
         }
     }
 
     /// Nothing is waited for any more, nor that peers take what they have not taken yet.
     pub(super) fn termination_due(&mut self) {
-        if let Phase::Terminating { limit, alarm, .. } = &mut self.phase {
+        if let Phase::Terminating { flush, alarm, .. } = &mut self.phase {
             self.out.timers.clear(alarm);
-            if limit.is_some_and(|limit| limit <= self.out.now()) {
+            if flush.limit.is_some_and(|limit| limit <= self.out.now()) {
                 self.end(Close::Abort);
             }
         }
     }
 
     fn end(&mut self, how: Close) {
+        let is_graceful = !self.is_running();
         let tokens = match std::mem::replace(&mut self.phase, Phase::Ended) {
             Phase::Ended => return,
-            Phase::Running => Vec::new(),
+            Phase::Running { .. } => Vec::new(),
             Phase::Terminating {
                 tokens, mut alarm, ..
             } => {
@@ -174,6 +193,10 @@ impl Node {
         self.close_unregistered();
         for key in self.links.keys().collect::<Vec<_>>() {
             self.drop_link_and_close(key, Cause::Terminated, how);
+        }
+        // Without an unregister, no app can confirm its last events.
+        if is_graceful || self.out.leftovers.events > 0 {
+            self.out.leftovers.log_events();
         }
         for token in tokens {
             self.out.delivered(Some(token));

@@ -23,7 +23,7 @@ impl Node {
                 .filter(|peer| peer.is_unregistered())
                 .count(),
             links: self.links.len(),
-            memory: self.memory.used() + self.out.retained.used(),
+            memory: self.memory.used() + self.out.retained.used() + self.out.lingering.bytes(),
             ..NodeInfo::default()
         };
         let add = |sum: &mut Load, part: Load| {

@@ -1,16 +1,16 @@
 //! Memory accounting across links (specification, section 6).
 
-use nacp_proto::{Account, AppId, Close, Decoded, MessageType, Payload};
+use nacp_proto::{Account, AppId, Close, Decoded, Headers, MessageType, Payload};
 
 use super::Node;
 use crate::consumer::{Accounts, Consumer};
 use crate::ids::LinkKey;
-use crate::link::Link;
+use crate::link::{Link, cost_of_handler};
 use crate::peer::Stage;
 use crate::report::Reason;
 use crate::retained::{ArgumentCharge, MIN_RETAINED};
 use crate::sharing::Sharing;
-use crate::{Answer, Cause, Config, PeerId, Requested};
+use crate::{Answer, Cause, Config, HandlerCharge, PeerId, Requested, RunningId};
 
 /// Relayed bytes that may wait for a destination even when memory is short.
 const RELAY_ALLOWANCE: u64 = 64 << 10;
@@ -165,6 +165,26 @@ impl Node {
     #[doc(hidden)]
     pub fn consumer_of(&self, app: &AppId) -> Option<Consumer> {
         Some(self.links.of(app)?.memory().consumer(app))
+    }
+
+    /// Keeps a handler that outlives its request counted against its caller's [`Config::max_requests`] and memory, until the charge is dropped.
+    ///
+    /// Call it at an early response, or at [`Event::Cancelled`](crate::Event::Cancelled) before the events are drained. After that
+    /// the caller is unknown, and it returns `None`.
+    pub fn charge_handler(
+        &mut self,
+        request: &RunningId,
+        headers: &Headers,
+    ) -> Option<HandlerCharge> {
+        let consumer = match self.links.get(request.link) {
+            Some(link) => link.memory().consumer(link.app()),
+            None => self.departed.consumer(request.link)?,
+        };
+        Some(
+            self.out
+                .lingering
+                .charge(consumer, cost_of_handler(headers)),
+        )
     }
 
     /// Charges the argument of a stored job to the user or the app that has submitted it.

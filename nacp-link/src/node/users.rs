@@ -4,6 +4,7 @@ use hashbrown::HashMap;
 use nacp_proto::AppId;
 
 use super::Node;
+use crate::consumer::Consumer;
 use crate::ids::LinkKey;
 use crate::link::Link;
 use crate::{Role, RunningId, User, Wish, rights};
@@ -13,6 +14,7 @@ use crate::{Role, RunningId, User, Wish, rights};
 pub struct Caller {
     app: AppId,
     user: User,
+    consumer: Consumer,
     is_dialled: bool,
     is_id_generated: bool,
 }
@@ -22,6 +24,7 @@ impl Caller {
         Some(Self {
             app: link.app().clone(),
             user: link.user()?.clone(),
+            consumer: link.memory().consumer(link.app()),
             is_dialled: link.is_dialled(),
             is_id_generated: has_generated_id(link),
         })
@@ -51,6 +54,10 @@ impl Departed {
         if !self.callers.is_empty() {
             self.callers = HashMap::new();
         }
+    }
+
+    pub(super) fn consumer(&self, key: LinkKey) -> Option<Consumer> {
+        Some(self.callers.get(&key)?.consumer.clone())
     }
 
     fn current(&self, app: &AppId) -> Option<&Caller> {

@@ -50,6 +50,10 @@ impl Out {
         }
     }
 
+    pub(crate) const fn is_terminating(&self) -> bool {
+        self.is_terminating
+    }
+
     pub(crate) const fn begin_termination(&mut self) {
         self.is_terminating = true;
     }

@@ -21,13 +21,18 @@ mod accounting;
 mod checks;
 mod crossing;
 mod enumeration;
+mod flush;
+mod lingering;
 mod neighbour;
+mod pauses;
 mod plan;
 mod policy;
 mod run;
 mod settle;
 mod slow;
+mod stalls;
 mod terms;
+mod turns;
 mod users;
 
 use nacp_test_support::seeds::{Sweep, replayed_seed, violation_of};

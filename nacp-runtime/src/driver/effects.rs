@@ -110,7 +110,10 @@ impl State {
         let (pending, observers, wakes) = (&mut self.pending, &mut self.observers, &mut out.wakes);
         match event {
             Event::Abandoned { running, .. } => self.serving.abandon(&running, wakes),
-            Event::Cancelled { running, reason } => self.serving.cancel(&running, reason, wakes),
+            Event::Cancelled { running, reason } => {
+                self.serving
+                    .cancel(self.endpoint.node_mut(), &running, reason, wakes);
+            }
             Event::Dial(id) => {
                 if let Some(attempt) = self.dialler.attempt(id) {
                     if let Some(forever) = &attempt.forever

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_link::Undelivered;
+use nacp_link::{Leftovers, Undelivered};
 use nacp_proto::AppId;
 use nacp_store::JobStorage;
 
@@ -22,7 +22,7 @@ impl Driver {
     ///
     /// # Errors
     ///
-    /// Fails if the node settles the command as undelivered.
+    /// Fails if the app may have missed events.
     pub async fn disconnect(self: &Arc<Self>, app: &AppId) -> Result<(), Undelivered> {
         let mut leaving = self.begin(|state, now, token| {
             state.stop_dialling(now, app);
@@ -48,11 +48,13 @@ impl Driver {
     }
 
     /// As [`drain`](Self::drain), and then refuses new ability calls and waits for the running ones and for the delivery of all
-    /// results, within `limit`.
+    /// results, within `limit`. A later termination flushes within what remains of it. Returns the number of handlers that
+    /// have outlasted it.
     ///
     /// If an ability's handler calls this, it does not wait for that call.
     #[doc(hidden)]
-    pub async fn drain_all(self: &Arc<Self>, limit: Duration) {
+    pub async fn drain_all(self: &Arc<Self>, limit: Duration) -> usize {
+        let began = now();
         self.drive(|state, now| {
             state.serving.drain();
             state.endpoint.drain(now);
@@ -73,11 +75,26 @@ impl Driver {
                 self.begin(|state, now, token| state.endpoint.wait_delivered(now, token));
             delivery.settled().await;
         };
-        self.within(limit, drained).await;
+        let is_drained = self.within(limit, drained).await;
+        let remaining = limit.saturating_sub(now().saturating_duration_since(began));
+        self.lock().node().set_flush_limit(remaining);
+        let handlers = if is_drained {
+            0
+        } else {
+            self.lock().serving.undrained()
+        };
+        if handlers > 0 {
+            tracing::warn!(
+                handlers,
+                ?limit,
+                "the drain has reached its limit with handlers still running"
+            );
+        }
+        handlers
     }
 
-    /// Shuts down gracefully, and waits until the tasks have ended.
-    pub async fn terminate(self: &Arc<Self>) {
+    /// Shuts down gracefully, waits until the tasks have ended, and returns what is left.
+    pub async fn terminate(self: &Arc<Self>) -> Leftovers {
         let mut ending = self.begin(|state, now, token| {
             state.endpoint.set_wall_clock(now, wall_clock());
             state.endpoint.terminate(now, Some(token));
@@ -90,6 +107,13 @@ impl Driver {
         if is_idle {
             self.release();
         }
+        self.leftovers()
+    }
+
+    /// Returns what is left so far, without the handlers.
+    #[doc(hidden)]
+    pub fn leftovers(&self) -> Leftovers {
+        self.lock().endpoint.leftovers()
     }
 
     /// Returns whether the app has terminated.

@@ -206,7 +206,7 @@ impl Invocation {
             .driver
             .command(|state, now, token| match &self.run.owner {
                 Owner::Node(request) => {
-                    state.serving.remove_request(request);
+                    state.serving.linger(state.endpoint.node_mut(), request);
                     state
                         .endpoint
                         .respond_to_call(now, request, answer, Some(token));

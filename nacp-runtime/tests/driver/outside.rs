@@ -105,6 +105,6 @@ fn an_app_drains_and_terminates_with_and_without_its_runtime() {
     drop(runtime);
     block_on(client.drain_all(std::time::Duration::MAX));
     // Programs may rely on this bound.
-    let terminating: Pin<Box<dyn Future<Output = ()> + Sync>> = Box::pin(client.terminate());
+    let terminating: Pin<Box<dyn Future<Output = _> + Sync>> = Box::pin(client.terminate());
     block_on(terminating);
 }

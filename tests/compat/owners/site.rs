@@ -104,8 +104,8 @@ impl Site {
             worker.terminate().await;
         }
         match self.is_hub {
-            true => self.app.terminate().await,
-            false => self.app.drain(Duration::from_secs(10)).await,
+            true => _ = self.app.terminate().await,
+            false => _ = self.app.drain(Duration::from_secs(10)).await,
         }
     }
 }

@@ -58,7 +58,7 @@ async fn serve(address: &str, tariff: u32) -> Result<()> {
     reply_to_commands(address, async |command, argument| {
         match command {
             "tariff" => _ = tariff.send_replace(argument.parse()?),
-            "drain" => app.drain(Duration::from_secs(600)).await,
+            "drain" => _ = app.drain(Duration::from_secs(600)).await,
             _ => bail!("unknown command: {command}"),
         }
         Ok("ok".to_owned())

@@ -70,7 +70,7 @@ async fn run_server(address: &str, line_count: u32) -> Result<()> {
     };
     reply_to_commands(&url, async |command, _| {
         match command {
-            "drain" => app.drain(Duration::from_secs(600)).await,
+            "drain" => _ = app.drain(Duration::from_secs(600)).await,
             _ => bail!("unknown command: {command}"),
         }
         Ok("ok".to_owned())

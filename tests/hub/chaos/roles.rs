@@ -111,7 +111,7 @@ async fn subprocess_main() -> Outcome {
     }
     tokio::select! {
         () = app.fenced() => {}
-        _ = closed => app.drain(secs(30)).await,
+        _ = closed => drop(app.drain(secs(30)).await),
     }
     Ok(())
 }

@@ -207,7 +207,7 @@ pub(super) async fn results(sent: Vec<Sent>) -> Vec<Result<u32, RequestError>> {
 
 pub(super) fn drain(server: &NApp) -> JoinHandle<()> {
     let server = server.clone();
-    tokio::spawn(async move { server.drain(secs(600)).await })
+    tokio::spawn(async move { _ = server.drain(secs(600)).await })
 }
 
 pub(super) const fn secs(seconds: u64) -> Duration {

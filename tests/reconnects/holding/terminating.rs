@@ -47,7 +47,7 @@ async fn it_redials_for_a_job_after_a_crash_or_a_deploy() {
             assert_eq!(site.starts(), [0]);
             match has_crashed {
                 true => server.terminate_now(),
-                false => server.drain(secs(1)).await,
+                false => _ = server.drain(secs(1)).await,
             }
             sleep(Duration::from_millis(1)).await;
             capture();
@@ -100,7 +100,7 @@ async fn dialling_stops_when_the_wait_ends() {
     network.freeze("silent");
 
     let start = Instant::now();
-    let ((), at_end_of_wait) = tokio::join!(client.terminate(), async {
+    let (_, at_end_of_wait) = tokio::join!(client.terminate(), async {
         sleep(Duration::from_millis(2001)).await;
         attempts.load(Ordering::Relaxed)
     });

@@ -22,7 +22,8 @@ pub(super) struct Loss {
 }
 
 impl Loss {
-    fn log(&self) {
+    fn log(&self, count: &mut u64) {
+        *count += 1;
         let (key, worker) = (self.key.as_deref(), self.worker.as_ref().map(AppId::as_str));
         tracing::warn!(job = %self.name, key, worker, reason = Failure::redact(&self.reason), "a job whose handle was dropped is refused or may be lost");
     }
@@ -79,7 +80,7 @@ impl Caller {
     /// Stops reporting on a call. Its request stays unless it is redundant, and a dispatched or aborted call still reaches a worker.
     pub(crate) fn release(&mut self, io: &mut Io, id: CallId) {
         if let Some(loss) = self.unread.remove(&id) {
-            loss.log();
+            loss.log(&mut self.lost);
         }
         let Some(call) = self.calls.get_mut(&id) else {
             return;
@@ -127,6 +128,11 @@ impl Caller {
         self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
     }
 
+    /// Returns how many released jobs were refused or may be lost.
+    pub(crate) const fn lost(&self) -> u64 {
+        self.lost
+    }
+
     pub(crate) fn handle_outcome_read(&mut self, id: CallId) {
         self.unread.remove(&id);
     }
@@ -137,7 +143,7 @@ impl Caller {
             return;
         };
         match call.loss(outcome) {
-            Some(loss) if call.handle >= Handle::Released => loss.log(),
+            Some(loss) if call.handle >= Handle::Released => loss.log(&mut self.lost),
             // Whoever terminates an app while holding a handle expects it to fail.
             Some(loss) if *outcome != Outcome::Unanswered(Undelivered::Terminated) => {
                 self.unread.insert(id, loss);

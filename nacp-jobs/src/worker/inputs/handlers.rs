@@ -137,6 +137,7 @@ impl Worker {
         };
         job.set_answer(Answer::ok(result));
         job.detail().on_response = Some(token);
+        self.runs.linger(io, id, &self.jobs, &self.readers);
         self.apply(io, id, Input::Succeed);
     }
 

@@ -158,12 +158,17 @@ impl Inbound {
         kind: RequestKind,
         target: &str,
         unread: usize,
-        shortage: Option<&'static str>,
+        mut shortage: Option<&'static str>,
         out: &Out,
     ) -> Result<(), Rejection> {
         // The app may be deferring the ACKs of responses that it has read.
         let deferred = if cx.is_compact(out) { MAX_OVERTAKEN } else { 0 };
-        let running = self.running.len().saturating_sub(self.exempt);
+        let mut running = self.running.len().saturating_sub(self.exempt);
+        if out.lingering.bytes() > 0 && !is_built_in(kind, target) {
+            let consumer = cx.memory.consumer(&cx.app);
+            running += out.lingering.handlers_of(&consumer);
+            shortage = shortage.or_else(|| cx.memory.shortage_with(&consumer, &out.lingering));
+        }
         let error = if running + unread.saturating_sub(deferred.into()) >= cx.config.max_requests {
             "too many open requests from this caller: retry later or raise max_requests"
         } else if let Some(shortage) = shortage {
@@ -279,11 +284,13 @@ fn is_relayed(cx: &Context) -> bool {
 /// Returns whether a handler may keep much of a request. The built-in abilities keep nothing, and must work at the limit.
 #[inline]
 fn is_retained(request: &Requested) -> bool {
-    let is_built_in = || {
-        let target = request.target.as_deref().unwrap_or_default();
-        request.kind == RequestKind::Ability && target.starts_with("NApp.")
-    };
-    request.payload.len() >= MIN_RETAINED && !is_built_in()
+    request.payload.len() >= MIN_RETAINED
+        && !is_built_in(request.kind, request.target.as_deref().unwrap_or_default())
+}
+
+#[inline]
+fn is_built_in(kind: RequestKind, target: &str) -> bool {
+    kind == RequestKind::Ability && target.starts_with("NApp.")
 }
 
 /// Reports a request that found no handler. Its body is no longer available.

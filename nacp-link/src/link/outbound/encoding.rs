@@ -20,6 +20,11 @@ pub(crate) trait Outgoing {
     fn payload(&self) -> Option<&Payload>;
     fn compact<'a>(&'a self, envelope: EnvelopeRef<'a>) -> Option<Compact<'a>>;
     fn into_body(self) -> Body;
+
+    /// Returns how many events it carries, without progress updates.
+    fn events(&self) -> u16 {
+        0
+    }
 }
 
 impl Outgoing for Body {
@@ -37,6 +42,20 @@ impl Outgoing for Body {
 
     fn into_body(self) -> Body {
         self
+    }
+
+    #[inline]
+    fn events(&self) -> u16 {
+        if let Self::Notify {
+            target_sub_name,
+            joined,
+            ..
+        } = self
+            && !target_sub_name.starts_with("nacp:event:")
+        {
+            return u16::try_from(joined.unwrap_or(1)).unwrap_or(u16::MAX);
+        }
+        0
     }
 }
 
@@ -74,6 +93,7 @@ impl Outbound {
         out: &mut Out,
     ) -> Result<Record, Undelivered> {
         let (place, message_type) = (self.outbox.next_place(), body.message_type());
+        let events = body.events();
         let id = if message_type == MessageType::Response {
             out.tagged_id(place.to_bits())
         } else {
@@ -104,6 +124,7 @@ impl Outbound {
             message_type,
             rank,
             encoded,
+            events,
             token,
             epoch: cx.session.epoch(),
             submitted_at: None,

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_proto::Encoded;
+use nacp_proto::{Encoded, MessageType};
 use nacp_queue::{Load, Part, Place, Rank};
 
 use super::encoding::warn_too_large;
-use super::{Evidence, Outbound};
+use super::{Evidence, Outbound, RelayedSignal};
 use crate::OverflowPolicy;
 use crate::link::context::Context;
 use crate::out::Out;
@@ -86,9 +86,9 @@ impl Outbound {
             if !self.has_room_at(cx, peer, bytes) {
                 return Ok(Submission::NoRoom);
             }
-            let waiting = self.waiting_signal(cx, place, next.record);
+            let signal = RelayedSignal::of(cx, place, next.record);
             self.outbox.submit();
-            match waiting {
+            match signal.and_then(|signal| self.waiting_signal(signal)) {
                 Some(signal) => self.defer_signal(cx, signal, peer, out),
                 None => self.hand_over(cx, place, encoded, peer, out),
             }
@@ -159,7 +159,12 @@ impl Outbound {
             return;
         };
         let is_replay = record.submitted_at.replace(out.now()).is_some();
+        self.confirmation.handle_submitted(record, out.now());
         out.totals.sent(Some(record.message_type));
+        if record.message_type == MessageType::Unregister && cx.state.own_peer().is_some() {
+            // The app reads nothing after it.
+            peer.end_turns(out);
+        }
         if is_replay {
             out.totals.replay();
             self.replayed += 1;
@@ -171,7 +176,7 @@ impl Outbound {
             place,
             connection: self.connection,
         };
-        peer.submit(encoded, submitter, out);
+        peer.submit(&cx.app, encoded, submitter, out);
     }
 
     pub(crate) const fn is_current(&self, connection: u32) -> bool {
@@ -242,6 +247,7 @@ impl Outbound {
     pub(crate) fn rewind(&mut self) {
         self.outbox.set_back();
         self.waiting_signals.clear();
+        self.pauses.clear();
         self.connection = self.connection.wrapping_add(1);
     }
 }

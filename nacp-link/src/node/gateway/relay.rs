@@ -45,7 +45,7 @@ impl Node {
             self.answer_no_route(peer, &decoded, is_watched);
         } else if is_watched {
             let notice = self.presence_of(to);
-            self.send_presence(peer, notice);
+            self.send_presence(peer, to, notice);
         }
     }
 
@@ -63,23 +63,31 @@ impl Node {
             _ => self.config.relay_max_bytes,
         };
         let lane = lane_of(&decoded, bytes.len());
-        let route = route.filter(|route| {
-            lane == Lane::Control || self.name_sender(*route, &decoded, (source, share))
-        });
-        let out = &mut self.out;
-        let peer = route.and_then(|route| self.peers.get_mut(route));
-        let is_taken =
-            peer.is_some_and(|route| route.relay(lane, bytes.into(), (source, share), out));
-        if is_taken {
-            if let Some(route) = route
-                && establishes_route(&decoded)
-            {
-                self.watch(route, decoded.envelope().from);
-            }
-            self.relayed(route, &decoded);
-        } else {
-            self.drop_relayed(from, &decoded);
+        let peer = route.and_then(|route| self.peers.get(route));
+        let peer = peer.filter(|peer| peer.may_relay(lane, source, share));
+        let Some(route) = peer.map(|peer| peer.id()) else {
+            return self.drop_relayed(from, &decoded);
+        };
+        let naming = match lane {
+            Lane::Control => Ok(None),
+            Lane::Bulk => self.name_sender(route, &decoded, source),
+        };
+        let (Ok(naming), Some(peer)) = (naming, self.peers.get_mut(route)) else {
+            return self.drop_relayed(from, &decoded);
+        };
+        let sender = decoded.envelope().from;
+        match lane {
+            Lane::Control => peer.relay_control(source, bytes.into(), &mut self.out),
+            Lane::Bulk => peer.relay_bulk((sender, source), bytes.into(), naming, &mut self.out),
         }
+        let link = peer.bound().and_then(|link| self.links.get_mut(link));
+        if let Some((link, body)) = link.zip(decoded.body()) {
+            link.handle_relayed(body);
+        }
+        if establishes_route(&decoded) {
+            self.watch(route, sender);
+        }
+        self.relayed(Some(route), &decoded);
     }
 
     fn relayed(&mut self, route: Option<PeerId>, decoded: &Decoded) {
