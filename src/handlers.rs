@@ -1,15 +1,17 @@
+mod error;
+
 use std::collections::HashSet;
 
 use nacp_jobs::Streaming;
 use nacp_jobs::wire::{BATCH_ABILITIES, RESERVED};
 use nacp_proto::{Decl, Entry, Payload, RequestKind};
 use nacp_runtime::{Incoming, Middleware, Registration};
-use thiserror::Error;
 
 use crate::closures::Raw;
 use crate::handler::{BoxedAbility, BoxedJob};
 use crate::serving::{AbilityHandler, IntoAbility, IntoJob, JobHandler};
 use crate::{AbilityContext, HandlerError, JobContext, NApp};
+pub use error::{DuplicateHandler, InvalidHandlers, MisplacedOption};
 
 /// A set of ability and job handlers, for modules that define their own or for [adding to a running
 /// app](crate::NApp::add_handlers). [`Builder`](crate::Builder) has the same methods.
@@ -30,17 +32,10 @@ use crate::{AbilityContext, HandlerError, JobContext, NApp};
 pub struct Handlers {
     registrations: Vec<Registration>,
     middleware: Vec<Middleware>,
-}
-
-/// Two handlers have the same name, or a handler has a reserved name.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("duplicate handler for the {kind} `{name}`")]
-#[non_exhaustive]
-pub struct DuplicateHandler {
-    /// `ability` or `job`.
-    pub kind: &'static str,
-    /// The conflicting name.
-    pub name: String,
+    /// Whether the last registration ends a set, so that an option for one handler would leave the others out.
+    is_after_set: bool,
+    /// The first one.
+    misplaced: Option<MisplacedOption>,
 }
 
 macro_rules! handlers_of {
@@ -49,6 +44,10 @@ macro_rules! handlers_of {
         ///
         /// These register a handler by its name. Prefer a [service](mod@crate::service) where a trait fits. The raw forms skip the
         /// conversion of the argument and the result, for speed.
+        ///
+        /// An option such as [`at_most`](Self::at_most) must follow the one handler that it is for, and not a service or another set of
+        /// several. Otherwise the start, or [`add_handlers`](crate::NApp::add_handlers), fails with
+        /// [`MisplacedOption`](crate::serving::MisplacedOption).
         impl $type {
             /// Registers an ability handled by an async closure; see [`IntoAbility`].
             pub fn ability<Shape>(self, name: &str, closure: impl IntoAbility<Shape>) -> Self {
@@ -92,7 +91,7 @@ macro_rules! handlers_of {
             ///
             /// Further requests wait in FIFO order, and callers can [watch](crate::Job::watch)
             /// their queue position. [`run_any`](crate::NApp::run_any) uses workers with a free
-            /// slot. Abilities have no such limit: after one, this logs a warning.
+            /// slot. Abilities have no such limit.
             #[doc(alias = "concurrency")]
             pub fn at_most(self, runs: usize) -> Self {
                 self.with(|handlers| handlers.set_limit(runs))
@@ -118,13 +117,7 @@ macro_rules! handlers_of {
                 self.with(Handlers::set_sequential)
             }
 
-            /// Makes the most recently registered handler skip a request whose caller has timed out or dropped the call by the time
-            /// that it would start. A service's methods always do so.
-            pub fn skip_abandoned(self) -> Self {
-                self.with(Handlers::set_skips_abandoned)
-            }
-
-            /// As [`skip_abandoned`](Self::skip_abandoned), and also drops the handler at its current `await` when its caller drops
+            /// Drops the most recently registered handler at its current `await` when its caller drops
             /// the request, aborts it, passes its deadline or is gone. It is the option `cancel` of a service.
             ///
             /// A disconnect cancels nothing. Neither a job with a key nor a handler that has already responded is cancelled. Spawn a
@@ -138,7 +131,7 @@ macro_rules! handlers_of {
             /// interrupts it at once, which its readers see as an error and never as its end. It is also
             /// [cancelled](Self::cancel_abandoned) when its reader leaves. It is the option `resumable` of a service's method.
             ///
-            /// The job must take a [`Sender`](crate::stream::Sender) and no `Receiver`. After any other handler, this logs a warning.
+            /// The job must take a [`Sender`](crate::stream::Sender) and no `Receiver`.
             pub fn resumable(self) -> Self {
                 self.with(Handlers::set_resumable)
             }
@@ -167,6 +160,7 @@ impl Handlers {
     }
 
     pub(crate) fn insert_ability(&mut self, entry: Entry, handler: Box<dyn AbilityHandler>) {
+        self.is_after_set = false;
         self.registrations.push(Registration::new(
             RequestKind::Ability,
             entry,
@@ -175,6 +169,7 @@ impl Handlers {
     }
 
     pub(crate) fn insert_job(&mut self, entry: Entry, handler: Box<dyn JobHandler>) {
+        self.is_after_set = false;
         self.registrations.push(Registration::new(
             RequestKind::Event,
             entry,
@@ -199,25 +194,36 @@ impl Handlers {
         }
     }
 
-    pub(crate) fn set_limit(&mut self, runs: usize) {
-        let is_job = |handler: &Registration| handler.kind == RequestKind::Event;
-        let ability = self.registrations.last().filter(|last| !is_job(last));
-        let ability = ability.map(|ability| ability.entry.name.clone());
-        let ability = ability.as_deref();
-        let Some(job) = self.registrations.iter_mut().rfind(|job| is_job(job)) else {
-            return tracing::warn!(
-                ability,
-                "`at_most` limits only jobs, and is ignored: call it directly after `job`"
-            );
-        };
-        if ability.is_some() {
-            tracing::warn!(
-                ability,
-                job = job.entry.name.as_str(),
-                "`at_most` limits only jobs, and applies to an earlier one: call it directly after `job`"
-            );
+    /// Applies an option to the last handler. `apply` returns `None` if that is not what the option `needs`.
+    fn set_option(
+        &mut self,
+        option: &'static str,
+        needs: &'static str,
+        apply: impl FnOnce(&mut Registration) -> Option<()>,
+    ) {
+        let last = self.registrations.last_mut().filter(|_| !self.is_after_set);
+        if last.and_then(apply).is_none() {
+            self.misplace(option, needs);
         }
-        job.entry.at_most = Some(runs.max(1) as u64);
+    }
+
+    fn misplace(&mut self, option: &'static str, needs: &'static str) {
+        let follows = match self.registrations.last() {
+            _ if self.is_after_set => "a service or a set of handlers".to_owned(),
+            Some(last) => format!("the {} `{}`", kind_of(last.kind), last.entry.name),
+            None => "no handler".to_owned(),
+        };
+        self.misplaced.get_or_insert(MisplacedOption {
+            option,
+            follows,
+            needs,
+        });
+    }
+
+    pub(crate) fn set_limit(&mut self, runs: usize) {
+        self.set_option("at_most", "one job", |last| {
+            (last.kind == RequestKind::Event).then(|| last.entry.at_most = Some(runs.max(1) as u64))
+        });
     }
 
     pub(crate) fn set_shared_slots(&mut self, slots: usize) {
@@ -229,41 +235,43 @@ impl Handlers {
             job.shared_slots = Some((label.clone(), slots));
             job.entry.at_most = Some(job.entry.at_most.map_or(limit, |own| own.min(limit)));
         }
+        if label.is_none() {
+            self.misplace("share_slots", "jobs that share no slots yet");
+        }
     }
 
     pub(crate) fn set_sequential(&mut self) {
-        match self.registrations.last_mut() {
-            Some(handler) => handler.is_sequential = true,
-            None => tracing::warn!("`sequential` is ignored: call it after registering a handler"),
-        }
-    }
-
-    pub(crate) fn set_skips_abandoned(&mut self) {
-        match self.registrations.last_mut() {
-            Some(handler) => handler.skips_abandoned = true,
-            None => tracing::warn!("`skip_abandoned` is ignored: register a handler first"),
-        }
+        self.set_option("sequential", "one handler", |last| {
+            last.is_sequential = true;
+            Some(())
+        });
     }
 
     pub(crate) fn set_cancels_abandoned(&mut self) {
-        match self.registrations.last_mut() {
-            Some(handler) => handler.cancels_abandoned = true,
-            None => tracing::warn!("`cancel_abandoned` is ignored: register a handler first"),
-        }
+        self.set_option("cancel_abandoned", "one handler", |last| {
+            last.cancels_abandoned = true;
+            Some(())
+        });
     }
 
     pub(crate) fn set_resumable(&mut self) {
-        match self
-            .registrations
-            .last_mut()
-            .and_then(|it| it.streaming.as_mut())
-        {
-            Some(it @ (Streaming::Output | Streaming::Resumable)) => *it = Streaming::Resumable,
-            _ => tracing::warn!("`resumable` is ignored: call it after a job that has only output"),
-        }
+        self.set_option("resumable", "one job that has only output", |last| {
+            matches!(last.streaming?, Streaming::Output | Streaming::Resumable)
+                .then(|| last.streaming = Some(Streaming::Resumable))
+        });
+    }
+
+    /// Ends a service's methods. For the code of `#[nacp::service]`.
+    #[doc(hidden)]
+    pub fn end_set(mut self) -> Self {
+        self.is_after_set = self.registrations.len() != 1;
+        self
     }
 
     pub(crate) fn append(&mut self, others: Self) {
+        let mut others = others.end_set();
+        self.is_after_set = others.is_after_set;
+        self.misplaced = self.misplaced.take().or(others.misplaced.take());
         self.registrations.extend(others.into_registrations());
     }
 
@@ -282,8 +290,11 @@ impl Handlers {
         decl
     }
 
-    /// Returns the handlers if their names are distinct and not reserved.
-    pub(crate) fn checked(self, hub_jobs: &[Entry]) -> Result<Vec<Registration>, DuplicateHandler> {
+    /// Returns the handlers if each option has found its handler, and their names are distinct and not reserved.
+    pub(crate) fn checked(self, hub_jobs: &[Entry]) -> Result<Vec<Registration>, InvalidHandlers> {
+        if let Some(misplaced) = self.misplaced {
+            return Err(misplaced.into());
+        }
         let reserved = RESERVED.iter().chain(BATCH_ABILITIES);
         let mut names: HashSet<_> = reserved.map(|name| (RequestKind::Ability, *name)).collect();
         if let Some(job) = hub_jobs
@@ -309,7 +320,7 @@ impl NApp {
     /// [declarations](Self::introduce). Stored jobs that were waiting for one of them resume.
     ///
     /// ```
-    /// # async fn example(app: nacp::NApp) -> Result<(), nacp::serving::DuplicateHandler> {
+    /// # async fn example(app: nacp::NApp) -> Result<(), nacp::serving::InvalidHandlers> {
     /// use nacp::{HandlerError, Handlers};
     ///
     /// let double = async |n: i64| Ok::<_, HandlerError>(2 * n);
@@ -321,8 +332,8 @@ impl NApp {
     ///
     /// # Errors
     ///
-    /// [`DuplicateHandler`] if a name is taken. No handler is added in that case.
-    pub fn add_handlers(&self, handlers: Handlers) -> Result<(), DuplicateHandler> {
+    /// [`InvalidHandlers`] if a name is taken or an option is misplaced. No handler is added in that case.
+    pub fn add_handlers(&self, handlers: Handlers) -> Result<(), InvalidHandlers> {
         self.driver()
             .add_handlers(handlers.checked(&[])?)
             .map_err(|(kind, name)| duplicate(kind, &name))
@@ -340,15 +351,18 @@ impl NApp {
     }
 }
 
-fn duplicate(kind: RequestKind, name: &str) -> DuplicateHandler {
-    let kind = match kind {
+const fn kind_of(kind: RequestKind) -> &'static str {
+    match kind {
         RequestKind::Ability => "ability",
         RequestKind::Event => "job",
-    };
-    DuplicateHandler {
-        kind,
-        name: name.to_owned(),
     }
+}
+
+fn duplicate(kind: RequestKind, name: &str) -> InvalidHandlers {
+    InvalidHandlers::Duplicate(DuplicateHandler {
+        kind: kind_of(kind),
+        name: name.to_owned(),
+    })
 }
 
 pub(crate) fn entry(name: &str) -> Entry {

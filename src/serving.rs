@@ -33,6 +33,6 @@
 pub use crate::closures::{IntoAbility, IntoJob, With};
 #[doc(hidden)]
 pub use crate::handler::{AbilityHandler, JobHandler};
-pub use crate::handlers::DuplicateHandler;
+pub use crate::handlers::{DuplicateHandler, InvalidHandlers, MisplacedOption};
 #[cfg(feature = "schema")]
 pub use crate::schema::{WithSchema, with_schema};

@@ -8,6 +8,9 @@ use crate::Rights;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
+/// The default of [`Config::max_decl_bytes`], which a peer must be assumed to have.
+pub(crate) const MAX_DECL_BYTES: usize = 64 << 10;
+
 /// An invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -21,6 +24,27 @@ pub enum ConfigError {
     /// The node's own AppId is the wildcard.
     #[error("a node cannot be named `*`")]
     WildcardApp,
+    /// The node's own declarations exceed [`Config::max_decl_bytes`] even without their descriptions, so peers would refuse it.
+    #[error(
+        "the declared handlers take {bytes} bytes, but max_decl_bytes is {limit}: raise it for this app, its peers and its gateways"
+    )]
+    LargeDeclarations {
+        /// Their size in a register.
+        bytes: usize,
+        /// The limit, in bytes.
+        limit: usize,
+    },
+    /// The heartbeat interval is above its default and above the grace period, so a short outage could lose messages.
+    #[error(
+        "the grace period of {reconnect_grace:?} would end before the next heartbeat in {heartbeat_interval:?}, \
+         so a short outage could lose messages: raise the grace period on both sides"
+    )]
+    ShortGrace {
+        /// The configured interval.
+        heartbeat_interval: Duration,
+        /// The configured period.
+        reconnect_grace: Duration,
+    },
 }
 
 /// What a send does when its link's backlog is full.
@@ -42,6 +66,8 @@ pub enum OverflowPolicy {
     /// An online link submits every message at once, so the backlog normally fills only while it is offline. Responses count
     /// against the caps and can be evicted, which leaves their caller without a result. Messages that a disconnect returns to the
     /// backlog are capped too. Progress updates are plain notifies: the newest is not retained.
+    ///
+    /// It also replays every unacknowledged request to a restarted app, where it may run a second time.
     Strict,
 }
 
@@ -181,7 +207,10 @@ options! {
     /// The maximum length of a subscription pattern, in bytes. Default 1024.
     max_pattern_bytes: usize = 1024;
     /// The maximum size of a peer's declarations, in bytes. Default 64 KiB.
-    max_decl_bytes: usize = 64 << 10;
+    ///
+    /// If the node's own exceed the default, it registers without their descriptions. If they still exceed both the default and this
+    /// option, it fails to start.
+    max_decl_bytes: usize = MAX_DECL_BYTES;
     /// The maximum number of inbound requests per link without an acknowledged response. Further
     /// requests get `processor-rejected`. Default 16 384.
     max_requests: usize = 16_384;
@@ -281,25 +310,27 @@ impl Config {
         self.memory_limit() / 4
     }
 
-    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
+    /// Checks the options as [`Node::new`](crate::Node::new) does.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first mistake.
+    pub fn validate(&self) -> Result<(), ConfigError> {
         if self.app_id.is_any() {
             return Err(ConfigError::WildcardApp);
         }
-        self.zero_option()
-            .map_or(Ok(()), |option| Err(ConfigError::Zero { option }))
-    }
-
-    /// An idle peer learns of a lost connection only from its next heartbeat, and by then this node would have dropped its link.
-    pub(crate) fn warn_of_short_grace(&self) {
-        let (interval, grace) = (self.heartbeat_interval_or_default(), self.reconnect_grace);
-        if interval > HEARTBEAT_INTERVAL && interval > grace {
-            tracing::warn!(
-                app = %self.app_id,
-                heartbeat_interval = ?interval,
-                reconnect_grace = ?grace,
-                "a short outage can lose messages, because the grace period ends before the next heartbeat: raise `reconnect_grace`, or use `metered`"
-            );
+        if let Some(option) = self.zero_option() {
+            return Err(ConfigError::Zero { option });
         }
+        // An idle peer learns of a lost connection only from its next heartbeat, and by then this node would have dropped its link.
+        let heartbeat_interval = self.heartbeat_interval_or_default();
+        if heartbeat_interval > HEARTBEAT_INTERVAL.max(self.reconnect_grace) {
+            return Err(ConfigError::ShortGrace {
+                heartbeat_interval,
+                reconnect_grace: self.reconnect_grace,
+            });
+        }
+        Ok(())
     }
 
     /// The first option that is zero and must not be.

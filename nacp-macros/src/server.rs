@@ -28,7 +28,7 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
         fn shared_handlers(self: ::std::sync::Arc<Self>) -> #nacp::Handlers {
             let __handlers = <#nacp::Handlers as ::core::default::Default>::default();
             #(#registrations)*
-            __handlers
+            __handlers.end_set()
         }
     }));
     quote!(#item)
@@ -86,7 +86,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
         #conditions #allowed #allow
         let __handlers = {
             #arguments
-            __handlers.#register(#name, #handler).skip_abandoned() #cancel #describe #sequential #resumable #at_most
+            __handlers.#register(#name, #handler) #cancel #describe #sequential #resumable #at_most
         };
     }
 }

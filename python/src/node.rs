@@ -32,6 +32,8 @@ struct Request {
     /// Whether the package has made the key up, so that the job may run without it if permissions refuse it.
     #[serde(default)]
     is_key_optional: bool,
+    #[serde(default)]
+    is_idempotent: bool,
     timeout: Option<u64>,
     headers: Option<Headers>,
     options: Option<JobOptions>,
@@ -50,7 +52,10 @@ impl Request {
 /// Applies the options that every kind of request has.
 macro_rules! with_options {
     ($builder:expr, $request:ident) => {{
-        let builder = $builder.headers($request.headers.take().unwrap_or_default());
+        let mut builder = $builder.headers($request.headers.take().unwrap_or_default());
+        if $request.is_idempotent {
+            builder = builder.idempotent();
+        }
         match $request.timeout {
             Some(ms) => builder.timeout(Duration::from_millis(ms)),
             None => builder,
@@ -107,7 +112,8 @@ impl Node {
         let mut sharing = handlers.iter().filter(|it| shared_slots(it).is_some());
         let mut others = handlers.iter().filter(|it| shared_slots(it).is_none());
         let mut all = sharing.try_fold(nacp::Handlers::default(), register)?;
-        if let Some(slots) = handlers.iter().find_map(shared_slots) {
+        let mut jobs = handlers.iter().filter(|(_, _, slots, _)| slots.is_some());
+        if let Some(slots) = jobs.find_map(shared_slots) {
             all = all.share_slots(slots);
         }
         let all = others.try_fold(all, register)?;
@@ -267,6 +273,27 @@ impl Node {
             app.finish_jobs(Duration::from_millis(ms)).await;
             Ok(Output::None)
         })
+    }
+
+    /// Sends what is queued, and ends the app.
+    fn terminate(&self) -> PyResult<Pending> {
+        self.spawn(|app| async move {
+            app.terminate().await;
+            Ok(Output::None)
+        })
+    }
+
+    /// Closes the connections that are still open. Returns the number of dropped jobs that may be lost, and the apps that may have
+    /// missed events.
+    fn leftovers(&self) -> PyResult<(u64, Vec<String>)> {
+        let host = self.host.get()?;
+        let app = host.app()?;
+        let left = host.enter(|_| {
+            app.terminate_now();
+            app.leftovers()
+        })?;
+        let subscribers = left.subscribers.iter().map(ToString::to_string);
+        Ok((left.jobs, subscribers.collect()))
     }
 
     /// Ends the app gracefully. Returns the number of results that their hubs have not confirmed.

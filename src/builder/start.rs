@@ -16,7 +16,7 @@ use super::store::load;
 use crate::NApp;
 use crate::connection::{Listener, Transport, TransportError};
 use crate::hub::ScheduleError;
-use crate::serving::DuplicateHandler;
+use crate::serving::{DuplicateHandler, InvalidHandlers, MisplacedOption};
 use crate::store::StorageError;
 
 /// An error returned by [`Builder::start`].
@@ -32,6 +32,9 @@ pub enum StartError {
     /// Two handlers have the same name, or a handler has a reserved name.
     #[error(transparent)]
     DuplicateHandler(#[from] DuplicateHandler),
+    /// An option such as `at_most` does not follow a handler to which it applies.
+    #[error(transparent)]
+    MisplacedOption(#[from] MisplacedOption),
     /// The credential cannot be encoded.
     #[error("cannot encode the credential: {0}")]
     Auth(PayloadError),
@@ -69,6 +72,15 @@ pub enum StartError {
     /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
+}
+
+impl From<InvalidHandlers> for StartError {
+    fn from(error: InvalidHandlers) -> Self {
+        match error {
+            InvalidHandlers::Duplicate(error) => error.into(),
+            InvalidHandlers::Misplaced(error) => error.into(),
+        }
+    }
 }
 
 /// # Starting
@@ -109,10 +121,7 @@ impl Builder {
         let config = complete(config, &mut options, self.max_message_bytes);
 
         let seed = random_seed()?;
-        let mut node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
-        if self.is_at_most_once {
-            node.enable_at_most_once();
-        }
+        let node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
         let loaded = load(self.storage.as_ref(), self.hub.as_ref(), &owner).await;
         let loaded = loaded.map_err(StartError::Jobs)?;
         let listeners = bind(&*options.transport, self.listens).await?;

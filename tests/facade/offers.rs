@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use nacp::connection::Target;
 use nacp::schemars::{self, JsonSchema};
-use nacp::serving::{DuplicateHandler, with_schema};
+use nacp::serving::{DuplicateHandler, InvalidHandlers, with_schema};
 use nacp::{
     AppId, HandlerError, Handlers, JobContext, NApp, Payload, RequestError, SendError, StartError,
     Undelivered,
@@ -42,7 +42,9 @@ over_both! {
 
         // All or none.
         let both = add_one().ability("other", add);
-        let DuplicateHandler { kind, name, .. } = server.add_handlers(both).unwrap_err();
+        let Err(InvalidHandlers::Duplicate(DuplicateHandler { kind, name, .. })) = server.add_handlers(both) else {
+            panic!("the name is taken");
+        };
         assert_eq!((kind, name.as_str()), ("ability", "add"));
         let other = client.request::<i32>("server", "other", &json!({"a": 1})).await;
         assert!(matches!(other, Err(RequestError::NotFound(_))), "{other:?}");

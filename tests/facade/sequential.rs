@@ -6,11 +6,10 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use nacp::connection::MemoryTransport;
 use nacp::monitor::LinkState;
-use nacp::{HandlerError, Handlers, JobContext, NApp};
+use nacp::{HandlerError, Handlers, JobContext, NApp, StartError};
 use tokio::time::sleep;
 
-use crate::isolation::passed_in_own_process;
-use crate::support::{Clock, Net, Outcome, capture_warnings, sees, target};
+use crate::support::{Clock, Net, Outcome, sees, target};
 
 async fn caller_of(net: &Net, name: &str, server: &NApp) -> NApp {
     let caller = net.node(name).start().await.unwrap();
@@ -106,26 +105,47 @@ async fn requests_that_waited_for_a_restart_are_handled_in_order() -> Outcome {
     Ok(())
 }
 
-#[test]
-fn an_option_that_misses_its_handler_is_logged() {
-    if passed_in_own_process() {
-        return;
-    }
-    let warnings = capture_warnings();
+#[tokio::test]
+async fn an_option_that_misses_its_handler_fails_the_start() -> Outcome {
     let ability = async |(): ()| Ok::<_, HandlerError>(());
     let job = async |_: JobContext, (): ()| Ok::<_, HandlerError>(());
     let none = Handlers::default;
-    drop(none().job("render", job).at_most(2).sequential());
-    drop(none().ability("add", ability).at_most(2));
-    drop(none().job("render", job).ability("add", ability).at_most(2));
-    drop(none().at_most(2).sequential());
-    assert_eq!(
-        warnings(),
-        [
-            r#" WARN `at_most` limits only jobs, and is ignored: call it directly after `job` ability="add""#,
-            r#" WARN `at_most` limits only jobs, and applies to an earlier one: call it directly after `job` ability="add" job="render""#,
-            " WARN `at_most` limits only jobs, and is ignored: call it directly after `job`",
-            " WARN `sequential` is ignored: call it after registering a handler",
-        ]
-    );
+    let one = || none().job("render", job);
+    let both = || one().ability("add", ability);
+    let app = || NApp::builder("a");
+    let after_ability =
+        "`at_most` follows the ability `add`: call it directly after registering one job";
+    for (builder, expected) in [
+        (app().handlers(both().at_most(2)), after_ability),
+        (app().ability("add", ability).at_most(2), after_ability),
+        (
+            app().sequential().job("render", job),
+            "`sequential` follows no handler: call it directly after registering one handler",
+        ),
+        (
+            app().handlers(both()).cancel_abandoned(),
+            "`cancel_abandoned` follows a service or a set of handlers: call it directly after registering one handler",
+        ),
+        (
+            app().job("render", job).resumable(),
+            "`resumable` follows the job `render`: call it directly after registering one job that has only output",
+        ),
+        (
+            app().share_slots(2).job("render", job),
+            "`share_slots` follows no handler: call it directly after registering jobs that share no slots yet",
+        ),
+    ] {
+        let Err(StartError::MisplacedOption(error)) = builder.start().await else {
+            panic!("it has started: {expected}");
+        };
+        assert_eq!(error.to_string(), expected);
+    }
+
+    let running = app().start().await?;
+    let error = running.add_handlers(both().at_most(2)).unwrap_err();
+    assert_eq!(error.to_string(), after_ability);
+    assert!(!running.remove_job("render"));
+    running.add_handlers(both().sequential())?;
+    app().handlers(one()).at_most(2).start().await?;
+    Ok(())
 }

@@ -135,14 +135,14 @@ async fn a_tick_waits_for_room_in_the_queue(cluster: &mut Cluster) -> Outcome {
 async fn a_doubtful_expression_is_logged_by_a_start_and_a_reload(cluster: &mut Cluster) -> Outcome {
     capture();
     let schedules = |id| {
-        let cron = Recurrence::cron("*/90 * * * *", "UTC").unwrap();
+        let cron = Recurrence::cron("0 3 * * * *", "UTC").unwrap();
         vec![HubSchedule::new(id, "work", cron)]
     };
     cluster.config.schedules = schedules("first");
     cluster.hub().await;
-    assert_logged(&["first", "a step of 90"]);
+    assert_logged(&["first", "the first of six fields"]);
     cluster.app("hub").set_schedules(schedules("second"))?;
-    assert_logged(&["second", "a step of 90"]);
+    assert_logged(&["second", "the first of six fields"]);
     Ok(())
 }
 

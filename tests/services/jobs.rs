@@ -47,3 +47,22 @@ async fn a_typed_error_passes_through_a_hub() {
     );
     hub.terminate().await;
 }
+
+#[tokio::test]
+async fn an_option_after_a_service_fails_the_start() {
+    #[nacp::service]
+    trait Pair {
+        async fn first(&self, _ctx: nacp::JobContext) -> Result<(), nacp::HandlerError> {
+            Ok(())
+        }
+        async fn second(&self, _ctx: nacp::JobContext) -> Result<(), nacp::HandlerError> {
+            Ok(())
+        }
+    }
+    impl Pair for () {}
+    let builder = NApp::builder("a").handlers(Pair::into_handlers(()).at_most(1));
+    assert_eq!(
+        builder.start().await.unwrap_err().to_string(),
+        "`at_most` follows a service or a set of handlers: call it directly after registering one job"
+    );
+}

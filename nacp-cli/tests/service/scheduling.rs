@@ -131,15 +131,15 @@ fn an_old_zone_name_works_where_the_system_lacks_it() {
 #[tokio::test]
 async fn a_doubtful_expression_is_warned_of_once_by_a_start_a_check_and_a_reload() {
     let folder = Folder::new();
-    let warning = |step| format!("warning: schedule `s`: a step of {step} in the minute field");
-    let settings = |step| schedule("s", &format!("cron = '*/{step} * * * *'"));
-    let hub = start(&folder, &settings(90));
-    folder.assert_run("hub service.toml --check", 0, &warning(90));
-    assert_eq!(hub.reload(&config(&settings(120)))["failure"], json!(null));
+    let warning = "warning: schedule `s`: the first of six fields is the second";
+    let settings = |minute| schedule("s", &format!("cron = '0 {minute} * * * *'"));
+    let hub = start(&folder, &settings(3));
+    folder.assert_run("hub service.toml --check", 0, warning);
+    assert_eq!(hub.reload(&config(&settings(4)))["failure"], json!(null));
     hub.wait_for_log("reloaded the configuration").await;
     let log = hub.log();
-    assert!(log.contains(&warning(90)) && log.contains(&warning(120)));
-    assert_eq!(log.matches("a step of").count(), 2);
+    assert_eq!(log.matches(warning).count(), 2);
+    assert_eq!(log.matches("six fields").count(), 2);
 }
 
 #[tokio::test]

@@ -89,18 +89,21 @@ async fn grace_limits_how_long_an_offline_app_is_remembered() {
 
 #[tokio::test]
 async fn metered_lengthens_the_heartbeat_and_other_keys_override_it() {
-    for (keys, warns) in [
-        ("metered = true", false),
-        ("metered = true\ngrace = '2m'", true),
-        ("metered = true\ngrace = '2m'\nheartbeat = '1m'", false),
+    let folder = Folder::new();
+    for keys in [
+        "metered = true",
+        "metered = true\ngrace = '2m'\nheartbeat = '1m'",
     ] {
-        let folder = Folder::new();
         let gateway = folder.gateway(&format!("{OPEN}{keys}"));
         let _guest = gateway.admit(app("a")).await.unwrap();
-        let log = gateway.log();
-        let has_warned = log.contains("heartbeat_interval=600s reconnect_grace=120s");
-        assert_eq!(has_warned, warns, "{log}");
     }
+    folder.write(
+        "service.toml",
+        format!("{OPEN}metered = true\ngrace = '2m'"),
+    );
+    let short = "the grace period of 120s would end before the next heartbeat in 600s";
+    folder.assert_run("gateway service.toml", 2, short);
+    folder.assert_run("gateway service.toml --check", 2, short);
 }
 
 #[tokio::test]

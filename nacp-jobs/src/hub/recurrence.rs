@@ -118,7 +118,7 @@ impl Recurrence {
         Ok(Self(Rule::Cron(Box::new(cron))))
     }
 
-    /// Returns how a cron expression may differ from what its author expects, as with `*/90`, and what to write instead.
+    /// Returns how a cron expression may differ from what its author expects, as with `0 3 * * * *`, and what to write instead.
     ///
     /// A hub logs these when it gets the schedule. Their wording may change.
     pub fn warnings(&self) -> Vec<String> {

@@ -40,7 +40,7 @@ fn an_absent_app_is_looked_for_once_an_interval_and_its_gateway_is_not_probed() 
 
 #[test]
 fn a_lost_notice_is_made_up_for_within_half_of_the_grace_period() {
-    let (mut world, wire) = start(quiet("a").heartbeat_interval(Some(secs(600))));
+    let (mut world, wire) = start(quiet("a").heartbeat_interval(Some(secs(120))));
     let token = world.request(0, "b", "q");
     world.advance_to(secs(5));
     world.wires[wire].ways[ACCEPTOR].swallows = true;

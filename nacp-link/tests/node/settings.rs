@@ -72,6 +72,21 @@ fn a_zero_that_makes_no_sense_is_refused_by_name() {
 }
 
 #[test]
+fn a_raised_heartbeat_interval_must_not_outlast_the_grace_period() {
+    let config = |interval, grace| {
+        let config = quiet("b").heartbeat_interval(Some(secs(interval)));
+        config.reconnect_grace(secs(grace))
+    };
+    assert_eq!(refusal(config(120, 120)), None);
+    assert_eq!(refusal(config(60, 1)), None);
+    let short = ConfigError::ShortGrace {
+        heartbeat_interval: secs(121),
+        reconnect_grace: secs(120),
+    };
+    assert_eq!(refusal(config(121, 120)), Some(short));
+}
+
+#[test]
 fn a_node_cannot_be_named_as_the_wildcard() {
     let config = Config::new(AppId::any());
     assert_eq!(refusal(config), Some(ConfigError::WildcardApp));

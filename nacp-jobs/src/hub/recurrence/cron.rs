@@ -31,6 +31,7 @@ impl LocalCron {
             let advice = dialects::replacement(&fields);
             ScheduleError::Cron(advice.map_or_else(|| error.to_string(), str::to_owned))
         })?;
+        dialects::check_steps(&fields).map_err(ScheduleError::Cron)?;
         // Some systems ship old names such as `US/Eastern` in a separate package.
         let zone = TimeZone::get(time_zone).or_else(|_| TimeZoneDatabase::bundled().get(time_zone));
         let zone = zone.ok().filter(|it| !it.is_unknown());

@@ -36,20 +36,24 @@ pub(super) fn warnings(fields: &[&str], cron: &Cron) -> Vec<String> {
     let [.., day, _, weekday] = *fields else {
         return Vec::new();
     };
-    let named = fields.iter().rev().zip(FIELDS.iter().rev()).rev();
-    let steps = named.filter_map(|(field, (name, values, period))| {
+    let has_seconds = fields.len() == FIELDS.len();
+    let doubts = [
+        either_day(day, weekday, has_seconds, cron),
+        has_seconds.then(|| six_fields(fields)).flatten(),
+    ];
+    doubts.into_iter().flatten().map(str::to_owned).collect()
+}
+
+/// Refuses a step such as `*/90`, which no scheduler can keep.
+pub(super) fn check_steps(fields: &[&str]) -> Result<(), String> {
+    let mut named = fields.iter().rev().zip(FIELDS.iter().rev()).rev();
+    let fault = named.find_map(|(field, (name, values, period))| {
         let step = steps(field).find(|step| step > values)?;
         Some(format!(
             "a step of {step} in the {name} field matches once every {period}: for a longer interval, set `every` instead of `cron`"
         ))
     });
-    let has_seconds = fields.len() == FIELDS.len();
-    let others = [
-        either_day(day, weekday, has_seconds, cron),
-        has_seconds.then(|| six_fields(fields)).flatten(),
-    ];
-    let others = others.into_iter().flatten().map(str::to_owned);
-    steps.chain(others).collect()
+    fault.map_or(Ok(()), Err)
 }
 
 fn steps(field: &str) -> impl Iterator<Item = u16> {
@@ -110,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_beyond_its_field_is_warned_of_and_keeps_its_times() {
+    fn a_step_beyond_its_field_is_refused() {
         for (expression, step, field, period) in [
             ("*/90 * * * *", 90, "minute", "hour"),
             ("5,0-59/61 * * * *", 61, "minute", "hour"),
@@ -120,13 +124,14 @@ mod tests {
             ("0 0 * * */14", 14, "weekday", "week"),
             ("*/120 * * * * ?", 120, "second", "minute"),
         ] {
+            let cause = format!(
+                "a step of {step} in the {field} field matches once every {period}: for a longer interval, set `every` instead of `cron`"
+            );
             assert_eq!(
-                causes(expression),
-                format!("a step of {step} in the {field} field matches once every {period}")
+                Recurrence::cron(expression, "UTC"),
+                Err(ScheduleError::Cron(cause))
             );
         }
-        let hourly = Recurrence::cron("*/90 * * * *", "UTC").unwrap();
-        assert_eq!(hourly.after(0), Some(3_600_000));
     }
 
     #[test]
