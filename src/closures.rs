@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nacp_jobs::Streaming;
-use nacp_proto::{Entry, Form, Payload};
+use nacp_proto::{Entry, Form, Payload, UnknownFields};
 use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -188,8 +188,9 @@ fn decode<A: DeserializeOwned + 'static>(
     if let Some(bytes) = <dyn Any>::downcast_mut(&mut argument) {
         *bytes = invocation.detach_bytes(payload);
     }
+    let unknown = UnknownFields::requested_by(invocation.headers());
     argument
-        .map_or_else(|| payload.decode_with_path(), Ok)
+        .map_or_else(|| payload.decode_argument(unknown), Ok)
         .map_err(|error| HandlerError::bad_argument(&error))
 }
 

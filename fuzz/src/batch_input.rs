@@ -3,7 +3,7 @@ use std::io::{self, Read};
 
 use nacp::Payload;
 use nacp::net::text;
-use nacp_cli::{Items, Layout, payload};
+use nacp_cli::{Items, Layout, TableOptions, payload};
 use serde_json::value::RawValue;
 
 use crate::input::Input;
@@ -36,6 +36,10 @@ pub fn batch_input(data: &[u8]) {
         let items = Items::new(bytes, layout).unwrap();
         let has_title = items.warning().is_some_and(|it| it.contains("skipped"));
         check_table(&text, rows, has_title);
+        // A doubt stops the reading, and changes no row.
+        let mut wary = Items::with_options(bytes, layout, &TableOptions::default()).unwrap();
+        let passed = std::iter::from_fn(|| wary.read().ok()?).map(|(at, row)| (at.line, row));
+        assert!(rows.starts_with(&Vec::from_iter(passed)));
     }
     if layout == Some(Layout::Array)
         && let Ok(elements) = serde_json::from_str::<Vec<&RawValue>>(&text)

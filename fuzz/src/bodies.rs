@@ -4,7 +4,7 @@ use serde_json::Value;
 
 const MAX_SAFE_INTEGER: f64 = ((1_u64 << 53) - 1) as f64;
 
-/// An HTTP body is accepted exactly if it is JSON of at most 126 levels, and keeps its value as a payload. Any payload becomes
+/// An HTTP body is accepted exactly if it is JSON of at most 126 levels and integers of 128 bits, and keeps its value as a payload. Any payload becomes
 /// valid JSON, or is refused.
 pub fn bodies(data: &[u8]) {
     if let Ok(payload) = Payload::from_cbor(data.to_vec())
@@ -24,6 +24,7 @@ pub fn bodies(data: &[u8]) {
             let (value, expected) = (serde_json::from_slice(&text).unwrap(), expected.unwrap());
             assert!(is_same(&value, &expected), "{value} is not {expected}");
         }
+        Err(problem) if problem.detail.contains("128 bits") => assert!(has_wide_integer(text)),
         Err(problem) => assert_eq!((problem.status, expected), (400, None)),
     }
 }
@@ -42,6 +43,17 @@ fn is_same(a: &Value, b: &Value) -> bool {
         }
         _ => a == b,
     }
+}
+
+fn has_wide_integer(json: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(json);
+    let words = text.split(|it: char| !it.is_ascii_digit() && it != '-');
+    // A parser ends a number at a second sign.
+    let mut numbers = words.flat_map(|word| word.split('-').enumerate());
+    numbers.any(|(signs, digits)| match digits.parse::<u128>() {
+        Ok(magnitude) => signs > 0 && magnitude > i128::MIN.unsigned_abs(),
+        Err(_) => !digits.is_empty(),
+    })
 }
 
 /// Counts in the text, since a value has lost all but the last of the fields with one name.

@@ -137,13 +137,16 @@ const jobs = new JobPanel($("#jobs"), source, (page, filter) => {
 
 // What the app offers, with a form for each.
 
+/** The headers for an argument that a person has typed, in which an unknown field is a mistake. */
+const TYPED = { "nacp-unknown-fields": "refuse" };
+
 /** An input for a property that a JSON Schema describes; undefined if that takes more than one line. */
 function field(name, schema, isRequired) {
   const types = [schema.type].flat().filter((type) => type !== "null");
   const read = { integer: parseNumber, number: Number, string: String, boolean: Boolean }[types[0]];
   if (types.length !== 1 || !read) return undefined;
   if (types[0] === "boolean") {
-    const input = h("input", { type: "checkbox" });
+    const input = h("input", { type: "checkbox", checked: schema.default === true });
     return { label: h("label", { className: "check" }, input, name), value: () => input.checked };
   }
   const isNumeric = types[0] !== "string";
@@ -192,7 +195,7 @@ function offer({ name, description, argument }, isJob) {
     try {
       const argument = read();
       tell("…", false);
-      const answer = isJob ? await run(name, argument, key.value, tell) : await link.request(name, argument);
+      const answer = isJob ? await run(name, argument, key.value, tell) : await link.request(name, argument, { headers: TYPED });
       tell(`${shown(answer, 1)}\n${millis(performance.now() - began)}`, false);
     } catch (error) {
       tell(error.message, true);
@@ -203,7 +206,7 @@ function offer({ name, description, argument }, isJob) {
 }
 
 async function run(name, argument, key, tell) {
-  const job = link.run(name, argument, { key: key || undefined });
+  const job = link.run(name, argument, { key: key || undefined, headers: TYPED });
   jobs.refresh();
   for await (const report of job) tell(shown(report), false);
   return job.response();

@@ -30,7 +30,7 @@ mod worker;
 
 use std::process::ExitCode;
 
-pub use value::items::{BadItem, Items, Layout, Place};
+pub use value::items::{BadItem, Items, Layout, Place, TableOptions};
 pub use value::template::{ExpandError, OptionName, Template};
 pub use value::{Json, SyntaxError, ValueError, payload};
 

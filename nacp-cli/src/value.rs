@@ -22,10 +22,25 @@ pub(crate) mod template;
 mod to_json;
 pub(crate) mod toml_text;
 
+use nacp::proto::{Form, Headers, Payload, UnknownFields};
+
 pub use from_json::{ValueError, payload};
 pub use syntax::SyntaxError;
 pub use to_json::Json;
 pub(crate) use to_json::{shown, to_json};
+
+/// Returns the headers of a request whose argument a person has written, and whose result is shown as JSON.
+pub(crate) fn headers() -> Headers {
+    let mut headers = Form::Readable.to_headers();
+    UnknownFields::Refuse.set_in(&mut headers);
+    headers
+}
+
+/// Returns whether `text` is a bare word, such as the version `1.10`, that is spelled otherwise as the `value` for which it was taken.
+pub(crate) fn is_respelled(text: &str, value: &Payload) -> bool {
+    let text = text.trim();
+    !text.starts_with(['{', '[', '"']) && Json::new(value).to_string() != text
+}
 
 #[cfg(test)]
 mod tests {

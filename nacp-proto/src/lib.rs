@@ -94,6 +94,7 @@ mod scan;
 mod source;
 mod text;
 mod transport;
+mod unknown_fields;
 mod write;
 
 pub use account::{Account, Charge};
@@ -131,3 +132,4 @@ pub use scan::ScanError;
 pub use source::Source;
 pub use text::Text;
 pub use transport::{Accepted, Close, Inbound, Lane};
+pub use unknown_fields::UnknownFields;

@@ -20,6 +20,7 @@ use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 
 use crate::{
+    UnknownFields,
     scan::{MAX_DEPTH, Major, ScanError, Scanner},
     write,
 };
@@ -333,6 +334,22 @@ impl Payload {
     /// the message. It ends at an untagged enum.
     pub fn decode_with_path<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         self.decode_by(Method::DecodeWithPath)
+    }
+
+    /// Decodes a handler's argument, as [`decode_with_path`](Self::decode_with_path) does.
+    ///
+    /// # Errors
+    ///
+    /// Also fails for a field that `T` would ignore, if `unknown` refuses those.
+    #[inline]
+    pub fn decode_argument<T: DeserializeOwned>(
+        &self,
+        unknown: UnknownFields,
+    ) -> Result<T, PayloadReadError> {
+        self.decode_by(match unknown {
+            UnknownFields::Ignore => Method::DecodeWithPath,
+            UnknownFields::Refuse => Method::DecodeStrictly,
+        })
     }
 
     /// Gives the values to a seed that takes any. It runs once, so it may have effects.

@@ -1,7 +1,7 @@
 //! Submitting, changing and reading many of a hub's jobs at once (specification, 16.8).
 
 use nacp_jobs::{Upload, wire};
-use nacp_proto::{AppId, AppIdError, Text};
+use nacp_proto::{AppId, AppIdError, Headers, Text};
 use nacp_runtime::{cooperate, cooperate_on_error};
 use serde::Serialize;
 
@@ -29,6 +29,7 @@ pub struct Submitter {
     app: NApp,
     hub: Result<AppId, AppIdError>,
     upload: Upload,
+    headers: Headers,
 }
 
 impl Submitter {
@@ -43,6 +44,13 @@ impl Submitter {
     /// run. It waits and is retained as a job that does nothing would be.
     pub fn allow_empty(mut self) -> Self {
         self.upload.allow_empty();
+        self
+    }
+
+    /// Gives each job these headers, unless the hub is this app. Internal to this workspace.
+    #[doc(hidden)]
+    pub fn headers(mut self, headers: Headers) -> Self {
+        self.headers = headers;
         self
     }
 
@@ -96,7 +104,7 @@ impl Submitter {
         while let Some(request) = self.upload.next_request() {
             let response = self
                 .app
-                .call_hub_raw(self.hub.clone()?, wire::ADD, request)
+                .call_hub_with(self.hub.clone()?, wire::ADD, request, self.headers.clone())
                 .await?;
             self.upload
                 .handle_response(&response)
@@ -122,6 +130,7 @@ impl NApp {
             app: self.clone(),
             hub: hub.into_app_id(),
             upload: Upload::new(name, options),
+            headers: Headers::new(),
         }
     }
 

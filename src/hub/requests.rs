@@ -158,6 +158,17 @@ impl NApp {
         ability: &str,
         argument: Payload,
     ) -> Result<Payload, RequestError> {
+        self.call_hub_with(hub, ability, argument, crate::Headers::new())
+            .await
+    }
+
+    pub(crate) async fn call_hub_with(
+        &self,
+        hub: impl IntoAppId,
+        ability: &str,
+        argument: Payload,
+        headers: crate::Headers,
+    ) -> Result<Payload, RequestError> {
         let hub = cooperate_on_error(hub.into_app_id()).await?;
         if hub == *self.app_id() {
             let answer = self.driver().call_hub(ability, &argument).await?;
@@ -167,6 +178,7 @@ impl NApp {
                 .ok_or_else(|| Rejection::of(answer).into());
         }
         self.request_raw(hub, ability, argument)
+            .headers(headers)
             .await
             .map_err(|error| {
                 let rejection = error

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use nacp::Payload;
 use nacp::hub::JobOptions;
-use nacp::proto::{AppId, Form};
+use nacp::proto::AppId;
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};
@@ -310,7 +310,7 @@ async fn carry_out(
         session
             .node
             .request_raw(&peer, call.name, call.payload.clone())
-            .headers(Form::Readable.to_headers())
+            .headers(crate::value::headers())
             .await
     };
     Ok(interrupt

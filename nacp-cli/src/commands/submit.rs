@@ -9,6 +9,7 @@ mod wait;
 use std::path::PathBuf;
 
 use clap::Args;
+use nacp::proto::{Headers, UnknownFields};
 use serde::Serialize;
 
 use crate::client::dial::Plan;
@@ -22,7 +23,7 @@ use crate::error::failure::{Failure, Stop};
 use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
-use crate::value::items::Layout;
+use crate::value::items::{Layout, TableOptions};
 use crate::value::label;
 use roster::Roster;
 use source::{Reading, Source};
@@ -93,6 +94,20 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "FORMAT", hide_short_help = true)]
     input: Option<Layout>,
 
+    /// The table's first row names its columns
+    ///
+    /// This is needed only if that row could be data.
+    #[arg(long, conflicts_with_all = ["lines", "null"], hide_short_help = true)]
+    header: bool,
+
+    /// The table has no header, and these columns
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', conflicts_with_all = ["lines", "null", "header"], hide_short_help = true)]
+    columns: Option<Vec<String>>,
+
+    /// Submit even the rows that look like totals, units or notes
+    #[arg(long, conflicts_with_all = ["lines", "null"], hide_short_help = true)]
+    all_rows: bool,
+
     /// Make an empty batch if the input has no jobs
     ///
     /// Jobs can then be submitted with --after it. It succeeds at once, unless it has an --after of its own.
@@ -137,6 +152,11 @@ pub(crate) async fn run(
     let reading = Reading::new(
         path,
         layout,
+        TableOptions {
+            has_header: args.header,
+            columns: args.columns.take(),
+            has_only_data: args.all_rows,
+        },
         args.job_key.as_deref(),
         concurrency_key.as_deref(),
     )?;
@@ -157,7 +177,10 @@ pub(crate) async fn run(
     let ended = History::with("submit", &plan, notes, interrupt, async |history| {
         submitted.app = Some(history.app.as_str().to_owned());
         let options = args.scheduling.to_options().batch(&batch);
-        let mut submitter = (history.session.node).submitter(&history.app, words.name, options);
+        let mut headers = Headers::new();
+        UnknownFields::Refuse.set_in(&mut headers);
+        let submitter = (history.session.node).submitter(&history.app, words.name, options);
+        let mut submitter = submitter.headers(headers);
         if args.batch.is_none() {
             // The generated name changes with the file, and the keys must not.
             submitter = submitter.key_prefix("");

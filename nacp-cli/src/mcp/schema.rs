@@ -21,13 +21,21 @@ pub(super) enum Passing {
 }
 
 impl Passing {
-    pub(super) fn argument(self, mut arguments: JsonObject) -> Value {
-        let unwrapped = match self {
-            Self::Wrapped => Some(arguments.remove(WRAPPER).unwrap_or_default()),
-            Self::Untyped if arguments.len() == 1 => arguments.remove(UNTYPED_WRAPPER),
-            Self::Untyped | Self::Object => None,
+    pub(super) fn argument(self, mut arguments: JsonObject) -> Result<Value, String> {
+        let wrapped = match self {
+            Self::Wrapped => arguments.remove(WRAPPER).unwrap_or_default(),
+            Self::Untyped
+                if arguments.len() == 1
+                    && let Some(it) = arguments.remove(UNTYPED_WRAPPER) =>
+            {
+                it
+            }
+            Self::Untyped | Self::Object => return Ok(Value::Object(arguments)),
         };
-        unwrapped.unwrap_or(Value::Object(arguments))
+        match arguments.keys().next() {
+            Some(name) => Err(format!("unknown parameter `{name}`")),
+            None => Ok(wrapped),
+        }
     }
 }
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use nacp::monitor::Decl;
-use nacp::proto::Form;
 use nacp::transport::deadline::timeout;
 use nacp::{AppId, Job, NApp, Payload, RequestError};
 use rmcp::model::{
@@ -105,7 +104,7 @@ impl Server {
             let mut request = self
                 .node
                 .run_raw(offered.app.clone(), &offered.name, argument.clone())
-                .headers(Form::Readable.to_headers());
+                .headers(value::headers());
             if let Some(key) = &key {
                 request = request
                     .key(key.as_str())
@@ -270,7 +269,7 @@ impl ServerHandler for Server {
         let asking = self
             .node
             .request_raw(offered.app, &offered.name, argument)
-            .headers(Form::Readable.to_headers());
+            .headers(value::headers());
         let answered = tokio::select! {
             answered = asking => answered,
             () = context.ct.cancelled() => return Ok(failed("cancelled").into()),

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use nacp::proto::Form;
 use nacp::transport::deadline::timeout;
 use nacp::{Job, NApp, Payload, RequestError};
 use rmcp::model::{DetailedTask, Task};
@@ -49,7 +48,7 @@ impl Tasks {
     ) -> Result<Option<Task>, String> {
         let asking = node
             .run_raw(id.app.clone(), &id.job, argument)
-            .headers(Form::Readable.to_headers());
+            .headers(crate::value::headers());
         let sent = asking.key(&id.key).await;
         let mut job = sent.map_err(|error| error.to_string())?;
         let is_accepted = tokio::select! {

@@ -96,7 +96,7 @@ impl Offered {
 
     /// What the app is to get for the arguments of a call.
     pub(super) fn argument(&self, arguments: Option<JsonObject>) -> Result<Payload, String> {
-        let argument = self.passing.argument(arguments.unwrap_or_default());
+        let argument = self.passing.argument(arguments.unwrap_or_default())?;
         value::payload(&argument.to_string()).map_err(|error| error.to_string())
     }
 }

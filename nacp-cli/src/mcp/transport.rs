@@ -1,22 +1,43 @@
 //! Standard input and output for the MCP server. Tokio's own fail if the client has made them non-blocking.
 
-use std::io;
+use std::io::{self, Cursor};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite};
 use tokio_util::io::StreamReader;
 
 use crate::ui::stdio;
+use crate::value::{self, Json};
+
+/// The fewest digits of an integer beyond 64 bits.
+const WIDE_DIGITS: usize = 19;
 
 pub(super) fn reader() -> impl AsyncRead + Send + Unpin {
     let chunks = stream::try_unfold((), |()| async {
         let chunk = stdio::read().await?;
         io::Result::Ok((!chunk.is_empty()).then_some((chunk, ())))
     });
-    StreamReader::new(Box::pin(chunks))
+    let lines = StreamReader::new(Box::pin(chunks)).split(b'\n');
+    let lines = stream::try_unfold(lines, async |mut lines| {
+        let line = lines.next_segment().await?.map(|line| {
+            let mut line = with_exact_integers(&line).unwrap_or(line);
+            line.push(b'\n');
+            (Cursor::new(line), lines)
+        });
+        io::Result::Ok(line)
+    });
+    StreamReader::new(Box::pin(lines))
+}
+
+/// Rewrites the integers of a message that the server's parser would round as `$bigint`. Returns `None` if it can stay as it is.
+fn with_exact_integers(line: &[u8]) -> Option<Vec<u8>> {
+    let mut digits = line.split(|byte| !byte.is_ascii_digit());
+    digits.find(|digits| digits.len() >= WIDE_DIGITS)?;
+    let message = value::payload(str::from_utf8(line).ok()?).ok()?;
+    serde_json::to_vec(&Json::printed(&message)).ok()
 }
 
 pub(super) fn writer() -> impl AsyncWrite + Send + Unpin {

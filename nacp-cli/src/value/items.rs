@@ -1,8 +1,11 @@
 //! Reads a sequence of values in bounded memory: JSON Lines, the elements of one JSON array, strings, or the rows of a table.
 
+mod cell;
+mod header;
 mod rows;
 mod scanner;
 mod separator;
+mod strays;
 mod table;
 mod title;
 
@@ -14,9 +17,10 @@ use csv::StringRecord;
 use nacp::Payload;
 use nacp::net::text;
 
-use super::{ValueError, payload};
+use super::{Json, ValueError, is_respelled, payload};
 use scanner::Scanner;
 use table::Table;
+pub use table::TableOptions;
 
 /// The size limit of a line, an element or a row, in bytes of UTF-8.
 const MAX_BYTES: usize = 16 << 20;
@@ -58,7 +62,7 @@ pub struct Place {
 }
 
 impl Place {
-    const fn line(line: u64) -> Self {
+    pub(crate) const fn line(line: u64) -> Self {
         Self {
             line,
             element: None,
@@ -86,6 +90,8 @@ pub struct Items<'a> {
     scanner: Scanner<Box<dyn BufRead + 'a>>,
     layout: Layout,
     is_ambiguous: bool,
+    /// Whether the layout is a guess.
+    is_detected: bool,
     table: Option<Result<Box<Table>, BadItem>>,
     /// The elements so far, between the brackets of the array.
     elements: Option<u64>,
@@ -93,8 +99,23 @@ pub struct Items<'a> {
 }
 
 impl<'a> Items<'a> {
-    /// Without a layout, the input is an array if it starts with `[`, unless that is closed on its line and more lines follow.
+    /// As [`with_options`](Self::with_options), for a table that has a header and otherwise only data.
     pub fn new(source: impl Read + 'a, layout: Option<Layout>) -> io::Result<Self> {
+        let options = TableOptions {
+            has_header: true,
+            has_only_data: true,
+            columns: None,
+        };
+        Self::with_options(source, layout, &options)
+    }
+
+    /// Without a layout, the input is an array if it starts with `[`, unless that is closed on its line and more lines follow.
+    pub fn with_options(
+        source: impl Read + 'a,
+        layout: Option<Layout>,
+        options: &TableOptions,
+    ) -> io::Result<Self> {
+        let is_detected = layout.is_none();
         let mut source: Box<dyn BufRead> = match layout {
             Some(Layout::Nul) => Box::new(BufReader::new(source)),
             _ => Box::new(text::Reader::new(source)),
@@ -119,11 +140,13 @@ impl<'a> Items<'a> {
         let mut scanner =
             Scanner::new(Box::new(Cursor::new(start).chain(source)) as Box<dyn BufRead>);
         let usual = if layout == Layout::Tsv { b'\t' } else { b',' };
-        let table = sample.map(|sample| Table::open(&mut scanner, &sample, usual).map(Box::new));
+        let table =
+            sample.map(|sample| Table::open(&mut scanner, &sample, usual, options).map(Box::new));
         Ok(Self {
             scanner,
             layout,
             is_ambiguous: detected.is_none(),
+            is_detected,
             table,
             elements: None,
             is_closed: false,
@@ -139,8 +162,8 @@ impl<'a> Items<'a> {
         self.is_ambiguous
     }
 
-    /// Returns where a table's header is, and the names in it.
-    pub(crate) fn header(&self) -> Option<(Place, &StringRecord)> {
+    /// Returns where a table's header is, if it has one, and the names of its columns.
+    pub(crate) fn header(&self) -> Option<(Option<Place>, &StringRecord)> {
         self.table().map(Table::header)
     }
 
@@ -201,6 +224,13 @@ impl<'a> Items<'a> {
             } else {
                 parse(text, place, 0)?
             };
+            if self.is_detected && is_respelled(text, &value) {
+                let (text, number) = (text.trim(), Json::new(&value));
+                let problem = format!(
+                    "{text:.64} could be text or the number {number}: pass --lines for text, or --input jsonl for numbers"
+                );
+                return Err(bad(place, problem));
+            }
             return Ok(Some((place, value)));
         }
     }
@@ -347,7 +377,16 @@ mod tests {
 
     /// Returns each value after its line number, and then the error.
     pub(super) fn read(input: impl Read, layout: Option<Layout>) -> String {
-        let (mut items, mut all) = (Items::new(input, layout).unwrap(), Vec::new());
+        read_all(Items::new(input, layout).unwrap())
+    }
+
+    /// As [`read`], for a table of which nothing is known but `options`.
+    pub(super) fn read_table(text: &str, options: &TableOptions) -> String {
+        read_all(Items::with_options(text.as_bytes(), Some(Layout::Csv), options).unwrap())
+    }
+
+    fn read_all(mut items: Items<'_>) -> String {
+        let mut all = Vec::new();
         loop {
             match items.read() {
                 Ok(Some((place, value))) => {
@@ -412,6 +451,16 @@ mod tests {
             assert_eq!(read(text.as_bytes(), None), expected, "{text}");
         }
         assert_eq!(read(&b"[1,2]"[..], Some(Layout::Jsonl)), "1=[1,2]");
+    }
+
+    #[test]
+    fn a_bare_number_that_would_be_respelled_needs_a_layout() {
+        let versions = &b"1.9\n1.10\n"[..];
+        assert_eq!(
+            read(versions, None),
+            "1=1.9 line 2: 1.10 could be text or the number 1.1: pass --lines for text, or --input jsonl for numbers"
+        );
+        assert_eq!(read(versions, Some(Layout::Jsonl)), "1=1.9 2=1.1");
     }
 
     #[test]

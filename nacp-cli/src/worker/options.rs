@@ -31,7 +31,7 @@ pub(crate) struct Options {
 /// How a program's standard output becomes the result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum StdoutMode {
-    /// JSON if it parses, null if it is empty, otherwise as for text.
+    /// JSON if it parses, null if it is empty, otherwise as for text. A bare number that would be spelled otherwise, such as 1.10, is text.
     #[default]
     Auto,
     /// One JSON value; anything else fails the job.

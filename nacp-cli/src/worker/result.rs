@@ -35,12 +35,14 @@ impl Decoded {
                 Payload::byte_string(bytes.to_vec())
             }
             (Ok(text), StdoutMode::Auto) if text.trim().is_empty() => Payload::null(),
-            (Ok(text), StdoutMode::Auto) => {
-                value::payload(&non_finite::tag(text)).or_else(|_| {
+            (Ok(text), StdoutMode::Auto) => match value::payload(&non_finite::tag(text)) {
+                Ok(parsed) if value::is_respelled(text, &parsed) => string(text)?,
+                Ok(parsed) => parsed,
+                Err(_) => {
                     is_mixed = ends_with_json(unmarked);
-                    string(text)
-                })?
-            }
+                    string(text)?
+                }
+            },
             (Ok(text), StdoutMode::Json) => value::payload(text)?,
             (Ok(text), StdoutMode::Text) => string(text)?,
         };
@@ -109,6 +111,14 @@ mod tests {
             (b"1\n2\n", Auto, Some(json!("1\n2"))),
             (b"[NaN]", Auto, Some(json!([{"$float": "NaN"}]))),
             (b"", Auto, Some(json!(null))),
+            (b"  17\n", Auto, Some(json!(17))),
+            (b"-0.25\n", Auto, Some(json!(-0.25))),
+            (b"1.10\n", Auto, Some(json!("1.10"))),
+            (b"1234e56\n", Auto, Some(json!("1234e56"))),
+            (b"-0", Auto, Some(json!("-0"))),
+            (b"Infinity\n", Auto, Some(json!("Infinity"))),
+            (b"[1.10]", Auto, Some(json!([1.1]))),
+            (b"1.10", Json, Some(json!(1.1))),
             (b"\xff\n", Auto, Some(json!({"$bytes": "ff0a"}))),
             (b"12e3\r\n", Text, Some(json!("12e3"))),
             (b"", Text, Some(json!(""))),
@@ -130,6 +140,7 @@ mod tests {
             (b"\xff\n[1]", Auto, true),
             (b"notice\n[1]", Text, false),
             (b"[1]\nnotice", Auto, false),
+            (b"1.10", Auto, false),
             (b"[\n1\n]", Auto, false),
         ] {
             let decoded = Decoded::new(bytes, mode).unwrap();

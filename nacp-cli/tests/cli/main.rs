@@ -59,6 +59,7 @@ mod support;
 mod talk;
 mod tls;
 mod top;
+mod unknown_parameters;
 mod usage;
 mod waiting;
 mod watch;

@@ -1,16 +1,22 @@
 //! Converts between JSON and payloads. It builds no tree, which could take thirty times the memory of its text.
 
+mod literals;
+
 use std::{fmt, io};
 
-use ciborium_ll::{Encoder, Header, simple};
+use ciborium_ll::{Decoder, Encoder, Header, simple, tag};
 use nacp_proto::Payload;
 use serde::Deserializer;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 
 use super::Problem;
+use literals::Literals;
 
 /// A message and the mark of a resubmission take the other two levels.
 const MAX_DEPTH: u8 = 126;
+
+/// `serde_json` passes an integer beyond 64 bits as a float, of at least this magnitude.
+const WIDE: f64 = (1_u64 << 63) as f64;
 
 /// The bytes that a conversion may write before it asks for more.
 const STEP: usize = 64 << 10;
@@ -22,7 +28,7 @@ pub type Reserve<'a> = &'a mut dyn FnMut(u64) -> Result<(), Problem>;
 ///
 /// # Errors
 ///
-/// Fails unless it is JSON of at most 126 levels, and `reserve` allows the result.
+/// Fails unless it is JSON of at most 126 levels whose integers fit an `i128` or a `u128`, and `reserve` allows the result.
 pub fn read(body: &[u8], reserve: Reserve<'_>) -> Result<Payload, Problem> {
     // Windows programs write a byte order mark, which a parser may ignore (RFC 8259, section 8.1).
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
@@ -34,6 +40,7 @@ pub fn read(body: &[u8], reserve: Reserve<'_>) -> Result<Payload, Problem> {
     let mut output = Output::new(reserve, body.len());
     let writer = CborWriter {
         cbor: &mut output,
+        literals: &mut Literals::new(body),
         depth: 0,
     };
     let written = writer.deserialize(&mut json).and_then(|()| json.end());
@@ -45,11 +52,28 @@ pub fn read(body: &[u8], reserve: Reserve<'_>) -> Result<Payload, Problem> {
 ///
 /// # Errors
 ///
-/// Fails if it has a CBOR tag or a map key that cannot be text, or if `reserve` does not allow the result.
+/// Fails if it has a float that is not finite, a CBOR tag or a map key that cannot be text, or if `reserve` does not allow the result.
 pub fn write(payload: &Payload, reserve: Reserve<'_>) -> Result<Vec<u8>, Problem> {
+    if let Some(float) = non_finite(payload.as_cbor()) {
+        return Err(Problem::answer_lost(format!("JSON has no {float}")));
+    }
     let mut output = Output::new(reserve, payload.len());
     let written = payload.decode_seed(JsonWriter(&mut output));
     output.finish(written.map_err(Problem::answer_lost))
+}
+
+/// Returns the first float that `serde_json` would write as `null`.
+fn non_finite(mut cbor: &[u8]) -> Option<f64> {
+    loop {
+        let header = Decoder::from(&mut cbor).pull().ok()?;
+        match header {
+            Header::Float(float) if !float.is_finite() => return Some(float),
+            Header::Bytes(Some(length)) | Header::Text(Some(length)) => {
+                cbor = cbor.get(length..)?
+            }
+            _ => {}
+        }
+    }
 }
 
 /// A buffer that grows only with permission. Either form of a value can be several times as long as the other.
@@ -108,12 +132,13 @@ impl<'de, W: io::Write> DeserializeSeed<'de> for JsonWriter<W> {
 
 /// Appends the value that it visits. `serde_transcode` cannot do this: ciborium would quote an error again at each level, which
 /// doubles its size.
-struct CborWriter<'a, W> {
+struct CborWriter<'a, 'j, W> {
     cbor: &'a mut W,
+    literals: &'a mut Literals<'j>,
     depth: u8,
 }
 
-impl<W: io::Write> CborWriter<'_, W> {
+impl<'j, W: io::Write> CborWriter<'_, 'j, W> {
     fn push<E: de::Error>(&mut self, header: Header) -> Result<(), E> {
         let mut encoder = Encoder::from(&mut *self.cbor);
         encoder.push(header).map_err(E::custom)
@@ -126,15 +151,34 @@ impl<W: io::Write> CborWriter<'_, W> {
         self.push(header)
     }
 
-    const fn child(&mut self) -> CborWriter<'_, W> {
+    /// Appends an integer that needs more than 64 bits with its sign.
+    fn push_wide<E: de::Error>(&mut self, digits: &str) -> Result<(), E> {
+        let parsed = match digits.starts_with('-') {
+            true => digits.parse().map(|it: i128| (tag::BIGNEG, !it as u128)),
+            false => digits.parse().map(|it| (tag::BIGPOS, it)),
+        };
+        let (tag, magnitude) = parsed.map_err(|_| {
+            E::custom("an integer exceeds 128 bits (a float needs a point or an exponent)")
+        })?;
+        if let Ok(magnitude) = magnitude.try_into() {
+            return self.push(Header::Negative(magnitude));
+        }
+        self.push(Header::Tag(tag))?;
+        let bytes = &magnitude.to_be_bytes()[magnitude.leading_zeros() as usize / 8..];
+        let mut encoder = Encoder::from(&mut *self.cbor);
+        encoder.bytes(bytes, None).map_err(E::custom)
+    }
+
+    const fn child(&mut self) -> CborWriter<'_, 'j, W> {
         CborWriter {
             cbor: self.cbor,
+            literals: self.literals,
             depth: self.depth + 1,
         }
     }
 }
 
-impl<'de, W: io::Write> DeserializeSeed<'de> for CborWriter<'_, W> {
+impl<'de, W: io::Write> DeserializeSeed<'de> for CborWriter<'_, '_, W> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -142,7 +186,7 @@ impl<'de, W: io::Write> DeserializeSeed<'de> for CborWriter<'_, W> {
     }
 }
 
-impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, W> {
+impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, '_, W> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -159,16 +203,22 @@ impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, W> {
     }
 
     fn visit_u64<E: de::Error>(mut self, value: u64) -> Result<(), E> {
+        self.literals.count();
         self.push(Header::Positive(value))
     }
 
     fn visit_i64<E: de::Error>(mut self, value: i64) -> Result<(), E> {
+        self.literals.count();
         let negative = Header::Negative(!value as u64);
         self.push(u64::try_from(value).map_or(negative, Header::Positive))
     }
 
     fn visit_f64<E: de::Error>(mut self, value: f64) -> Result<(), E> {
-        self.push(Header::Float(value))
+        self.literals.count();
+        match (value.abs() >= WIDE).then(|| self.literals.latest()) {
+            Some(Some(text)) if !text.contains(['.', 'e', 'E']) => self.push_wide(text),
+            _ => self.push(Header::Float(value)),
+        }
     }
 
     fn visit_str<E: de::Error>(self, value: &str) -> Result<(), E> {

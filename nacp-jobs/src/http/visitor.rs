@@ -6,7 +6,7 @@ use nacp_link::{Answer, Tell};
 use nacp_proto::{
     AppId, AppIdError, Body, Charge, Decl, Form, Headers, Instance, LinkId, MAX_HEADERS, Message,
     MessageId, Native, Outcome, Payload, PeerInfo, Register, RequestKind, RequestOptions, Response,
-    Text, Version, headers_len,
+    Text, UnknownFields, Version, headers_len,
 };
 
 use super::{Action, Errand, Problem, Reply};
@@ -93,6 +93,7 @@ impl Visitor {
         mut headers: Headers,
     ) -> Result<(), Problem> {
         headers.extend(Form::Readable.to_headers());
+        UnknownFields::Refuse.set_in(&mut headers);
         let (mut kind, mut key) = (RequestKind::Event, None);
         let (target, payload, goal) = match action {
             Action::Call => {

@@ -18,6 +18,7 @@ mod steps;
 mod tagged;
 mod translation;
 mod typed_array;
+mod unknown_field;
 
 use std::any::type_name;
 use std::borrow::Cow;
@@ -51,7 +52,7 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T> {
     let before = error::refused();
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
-    match binary.read_all() {
+    match binary.read_all(method) {
         Ok(value) if error::refused() == before => Ok(value),
         first => read_again(cbor, method, before, first, &binary),
     }
@@ -76,6 +77,7 @@ fn read_again<T: DeserializeOwned>(
     let mut values = Values {
         latest: None,
         kept: None,
+        method,
     };
     match first {
         Ok(value) => {
@@ -91,11 +93,12 @@ fn read_again<T: DeserializeOwned>(
 struct Values<T> {
     latest: Option<T>,
     kept: Option<T>,
+    method: Method,
 }
 
 impl<T: DeserializeOwned> Target for Values<T> {
     fn read(&mut self, reader: &mut Reader<'_>) -> Result<()> {
-        self.latest = Some(reader.read_all()?);
+        self.latest = Some(reader.read_all(self.method)?);
         Ok(())
     }
 
@@ -125,6 +128,10 @@ struct Reader<'de> {
     key_at: usize,
     /// The field of a struct that has the position of the latest key.
     likely_field: &'static str,
+    /// Whether a struct may not ignore a field that it does not list.
+    is_strict: bool,
+    /// In a strict reader, the latest key if it belongs to a struct, with the fields of that.
+    struct_key: Option<(Scanner<'de>, Fields)>,
     adaptations: Option<&'de Adaptations>,
     /// Where the latest error arose. Each container that it passes adds to the depth.
     failed_at: Position,
@@ -140,13 +147,16 @@ impl<'de> Reader<'de> {
             translates: matches!(pass, Pass::Translating),
             key_at: 0,
             likely_field: "",
+            is_strict: false,
+            struct_key: None,
             adaptations: None,
             failed_at: Position { at: 0, depth: 0 },
         }
     }
 
     #[inline]
-    fn read_all<T: DeserializeOwned>(&mut self) -> Result<T> {
+    fn read_all<T: DeserializeOwned>(&mut self, method: Method) -> Result<T> {
+        self.is_strict = method == Method::DecodeStrictly;
         let value = T::deserialize(&mut *self)?;
         self.scanner.finish()?;
         Ok(value)
@@ -188,7 +198,12 @@ impl<'de> Reader<'de> {
         value
     }
 
-    fn map<V: Visitor<'de>>(&mut self, head: Head, fields: Fields, visitor: V) -> Result<V::Value> {
+    fn map<V: Visitor<'de>>(
+        &mut self,
+        head: Head,
+        fields: Option<Fields>,
+        visitor: V,
+    ) -> Result<V::Value> {
         let mut entries = Entries::new(self, head).of_struct(fields);
         let value = visitor.visit_map(&mut entries);
         entries.finish(value.is_ok())?;
@@ -203,7 +218,7 @@ impl<'de> Reader<'de> {
             Major::Bytes => self.bytes(head, visitor),
             Major::Text => visit_text(self.utf8(head)?, visitor),
             Major::Array => self.seq(head, visitor),
-            Major::Map => self.map(head, &[], visitor),
+            Major::Map => self.map(head, None, visitor),
             Major::Simple | Major::Tag => simple(head, visitor),
         }
     }
@@ -391,7 +406,8 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.deserialize_struct("", &[], visitor)
+        let head = self.map_head(&visitor)?;
+        self.map(head, None, visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -401,7 +417,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         visitor: V,
     ) -> Result<V::Value> {
         let head = self.map_head(&visitor)?;
-        self.map(head, fields, visitor)
+        self.map(head, Some(fields), visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -431,6 +447,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.check_ignored()?;
         self.skip()?;
         visitor.visit_unit()
     }

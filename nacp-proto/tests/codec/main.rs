@@ -15,4 +15,5 @@ mod payloads;
 mod properties;
 mod registering;
 mod support;
+mod unknown_fields;
 mod values;

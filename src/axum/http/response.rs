@@ -17,6 +17,9 @@ const JSON: &str = "application/json";
 /// The seconds until a client should poll or retry.
 const DELAY: &str = "1";
 
+/// The JSON of a progress update or of an error's value, or why there is none.
+type Attachment = Result<Vec<u8>, Problem>;
+
 pub(super) async fn of_outcome(
     outcome: Result<Reply, Problem>,
     location: String,
@@ -39,7 +42,7 @@ pub(super) async fn of_outcome(
                 return of_problem(&problem, None, None);
             }
             // A state or a failure is still true without a value that has no JSON form.
-            json => json.ok(),
+            json => Some(json),
         },
     };
     let mut fields = match outcome {
@@ -59,7 +62,7 @@ fn state_of(state: JobState) -> Value {
 
 pub(super) fn of_problem(
     problem: &Problem,
-    value: Option<Vec<u8>>,
+    value: Option<Attachment>,
     visit: Option<Visit>,
 ) -> Response {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -80,11 +83,13 @@ pub(super) fn of_problem(
     finish(status, "application/problem+json", headers, body, visit)
 }
 
-/// Returns an object's text, with one more field if there is JSON for it.
-fn with_field(object: &Value, name: &str, json: Option<Vec<u8>>) -> Vec<u8> {
+/// Returns an object's text, with the field `name` or `omitted` if there is an attachment.
+fn with_field(object: &Value, name: &str, json: Option<Attachment>) -> Vec<u8> {
     let mut head = object.to_string();
-    let Some(mut text) = json else {
-        return head.into_bytes();
+    let (name, mut text) = match json {
+        None => return head.into_bytes(),
+        Some(Ok(text)) => (name, text),
+        Some(Err(why)) => ("omitted", json!(why.detail).to_string().into_bytes()),
     };
     head.pop();
     // The value may be large, so it stays in its buffer.

@@ -57,6 +57,53 @@ async fn the_json_is_that_of_serde_json() {
 }
 
 #[tokio::test]
+async fn an_integer_beyond_64_bits_is_exact_or_refused() {
+    type Wide = (String, u8, f64, Vec<u128>, Vec<i128>, f64);
+    let echo = async |value: Wide| Ok::<_, HandlerError>(value);
+    let narrow = async |(_, _): (u64, Value)| Ok::<_, HandlerError>(());
+    let site = Site::start(|it| it.ability("echo", echo).ability("narrow", narrow)).await;
+    let (most, least) = (u128::MAX, i128::MIN);
+    let exact = format!(
+        r#"["\"-1\\",7,1e+30,[18446744073709551617,{most}],[-9223372036854775809,-18446744073709551617,{least}]"#
+    );
+    // JavaScript writes a float below 1e21 as an integer.
+    let response = site.post("echo", format!("{exact},100000000000000000001]"));
+    assert_eq!(response.send().await.body, format!("{exact},1e+20]"));
+    for body in ["[18446744073709551617,0]", "[0,18446744073709551617]"] {
+        let response = site.post("narrow", body).send().await;
+        response.problem(422, "bad-argument");
+    }
+}
+
+#[derive(Debug, Serialize, thiserror::Error)]
+#[error("diverged")]
+struct Diverged(f32);
+
+#[tokio::test]
+async fn a_float_that_json_lacks_never_becomes_null() {
+    // The bytes are those of an infinity in CBOR.
+    let divide = async |(a, b): (f64, f64)| {
+        Ok::<_, HandlerError>((Bytes::from_static(b"\xf9\x7c\0"), a / b))
+    };
+    let fail = async |(): ()| Err::<(), _>(HandlerError::typed(&Diverged(f32::NAN)));
+    let site = Site::start(|it| it.ability("divide", divide).ability("fail", fail)).await;
+    let finite = site.post("divide", "[1,2]").send().await;
+    assert_eq!(finite.json(200), json!([[249, 124, 0], 0.5]));
+    for (body, float) in [("[0,0]", "NaN"), ("[-1,0]", "-inf")] {
+        let response = site.post("divide", body).send().await;
+        let detail = format!("cannot encode the answer: JSON has no {float}");
+        assert_eq!(response.problem(500, "answer-lost")["detail"], detail);
+    }
+    let failure = site.post("fail", "").send().await;
+    let failure = failure.problem(409, "processor-failed");
+    assert_eq!(failure.get("value"), None);
+    assert_eq!(
+        failure["omitted"],
+        "cannot encode the answer: JSON has no NaN"
+    );
+}
+
+#[tokio::test]
 async fn an_empty_body_is_no_argument() {
     let ping = async |(): ()| Ok::<_, HandlerError>(());
     let site = Site::start(|it| it.ability("ping", ping)).await;
@@ -74,6 +121,9 @@ async fn bad_input_gets_a_problem_and_starts_nothing() {
     let cases = [
         (body("{\"order\":"), 400, "malformed", "EOF while parsing a value at line 1 column 9"),
         (body("{} {}"), 400, "malformed", "trailing characters at line 1 column 4"),
+        (body(&"9".repeat(39)), 400, "malformed", "an integer exceeds 128 bits"),
+        (body(r#"{"oder":{}}"#), 422, "bad-argument", "unknown field `oder`, expected `order`"),
+        (body(r#"{"order":{"id":1,"lines":[{"prodcut":"a"}]}}"#), 422, "bad-argument", "order.lines[0]: unknown field `prodcut`"),
         (body("1e999"), 400, "malformed", "out of range"),
         (body(r#""\ud800""#), 400, "malformed", "unexpected end of hex escape"),
         (good().body(*b"\"\xff\""), 400, "malformed", "invalid unicode code point"),
@@ -157,7 +207,8 @@ async fn a_handler_gets_only_the_listed_headers() {
     let site = Site::start(|it| it.ability("headers", headers).forward_headers(listed)).await;
     let request = site.post("headers", "").header("nacp-form", "binary");
     let response = request.clone().header("traceparent", "é").send().await;
-    let expected = json!({ "nacp-form": "readable", "traceparent": "é" });
+    let expected =
+        json!({ "nacp-form": "readable", "nacp-unknown-fields": "refuse", "traceparent": "é" });
     assert_eq!(response.json(200), expected);
     let large = request.header("traceparent", "a".repeat(8192));
     large.send().await.problem(431, "too-large");

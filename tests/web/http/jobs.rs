@@ -69,6 +69,20 @@ async fn a_keyed_job_outlives_its_client_and_a_repeat_gets_its_result() {
     assert_eq!(site.store.started().len(), 1);
 }
 
+#[tokio::test]
+async fn a_key_whose_result_was_evicted_is_gone_and_does_not_run_again() {
+    let site = Site::start(|it| it.max_results(0)).await;
+    let request = site.post("Shop.place", order(Order::new(1)));
+    let request = request.header("idempotency-key", "a");
+    assert_eq!(request.clone().send().await.json(200), receipt("ann", 1));
+    for repeat in [request, site.request("GET", "/api/Shop.place?key=a")] {
+        assert_eq!(repeat.send().await.json(410)["reason"], "expired");
+    }
+    let abort = site.request("DELETE", "/api/Shop.place?key=a").send().await;
+    assert_eq!(abort.json(409)["reason"], "finished");
+    assert_eq!(site.store.started().len(), 1);
+}
+
 /// Adds a job that fails with the number of its runs.
 fn with_failing_job(builder: Builder) -> Builder {
     let runs = Arc::new(AtomicU32::new(0));
@@ -207,6 +221,29 @@ async fn a_stored_job_and_its_abort_outlast_a_crash() {
     assert_eq!(kept.json(200), "resumed");
     let aborted = outcome(&site, "/api/wait?key=aborted").await;
     aborted.problem(409, "aborted");
+}
+
+#[tokio::test]
+async fn a_stored_job_may_have_a_parameter_that_its_handler_has_lost() {
+    #[derive(serde::Deserialize)]
+    struct Fewer {
+        kept: u8,
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let store = || JobStore::open(folder.path().join("jobs")).unwrap();
+    let endless =
+        async |ctx: JobContext, _: Value| Err::<(), HandlerError>(ctx.interrupted().await.into());
+    let site = Site::start(|it| it.job("work", endless).jobs(store())).await;
+    let argument = json!({ "kept": 1, "lost": 2 });
+    site.submit("work", "a", &argument).send().await.json(202);
+    site.app.terminate_now();
+    site.app.terminate().await;
+
+    let changed = async |_: JobContext, it: Fewer| Ok::<_, HandlerError>(it.kept);
+    let site = Site::start(|it| it.job("work", changed).jobs(store())).await;
+    assert_eq!(outcome(&site, "/api/work?key=a").await.json(200), 1);
+    let new = site.post("work", argument).send().await;
+    new.problem(422, "bad-argument");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
 use nacp::hub::{JobRecord, JobStage};
 use nacp::jobs::{JobState, JobWatch};
-use nacp::proto::{AppId, Form};
+use nacp::proto::AppId;
 use nacp::transport::deadline::{sleep_until, timeout_at};
 use nacp::{Job, Payload, SendError};
 use tokio::task::unconstrained;
@@ -127,7 +127,7 @@ async fn submit(
     let node = &session.node;
     let run = || {
         node.run_raw(peer, call.name, call.payload.clone())
-            .headers(Form::Readable.to_headers())
+            .headers(crate::value::headers())
     };
     let request = match &call.key {
         Key::Given(key) if call.only_joins => node.join(peer, call.name, *key),

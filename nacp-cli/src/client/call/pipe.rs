@@ -7,7 +7,7 @@ mod upload;
 use std::time::Duration;
 
 use nacp::jobs::JobState;
-use nacp::proto::{AppId, Form};
+use nacp::proto::AppId;
 use nacp::stream::StreamError;
 use nacp::{Job, Payload};
 
@@ -84,7 +84,7 @@ impl Pipe<'_> {
         let opening = async {
             check_argument(session, &peer, name, true, &argument, deadline).await?;
             let request = session.node.run_raw(&peer, name, argument);
-            let request = request.headers(Form::Readable.to_headers());
+            let request = request.headers(crate::value::headers());
             session
                 .answer("call", plan.deadline(), request.open())
                 .await

@@ -19,7 +19,7 @@ use crate::escape::escaped;
 use crate::ui::blocking::blocking;
 use crate::ui::output::Notes;
 use crate::value::input::stdin_file;
-use crate::value::items::{BadItem, Items, Layout, Place};
+use crate::value::items::{BadItem, Items, Layout, Place, TableOptions};
 use crate::value::template::Template;
 use crate::value::{Json, shown};
 
@@ -54,6 +54,7 @@ pub(super) struct Reading {
     /// `None` for standard input.
     path: Option<PathBuf>,
     layout: Option<Layout>,
+    table: TableOptions,
     key: Option<Template>,
     concurrency_key: Option<Template>,
 }
@@ -75,7 +76,8 @@ pub(super) struct Feed {
 impl Reading {
     pub(super) fn new(
         path: &Path,
-        layout: Option<Layout>,
+        mut layout: Option<Layout>,
+        mut table: TableOptions,
         key: Option<&str>,
         concurrency_key: Option<&str>,
     ) -> Result<Self, Failure> {
@@ -86,12 +88,23 @@ impl Reading {
                 "insert a field, as in '{{path}}', or with --lines '{{line}}'; {FIELD_NAMES}"
             )));
         }
+        if table.has_header || table.columns.is_some() || table.has_only_data {
+            let named = tables::layout_by_name(path).unwrap_or(Layout::Csv);
+            if !layout.get_or_insert(named).is_table() {
+                let message = "--header, --columns and --all-rows apply only to a table";
+                return Err(Failure::usage(message));
+            }
+        }
+        let concurrency_key = concurrency_key.map(Template::new);
+        // A key that names a column fails for any row but the header.
+        table.has_header |= (key.iter().chain(&concurrency_key)).any(|it| it.literal().is_none());
         let path = (path != Path::new("-")).then(|| path.to_owned());
         Ok(Self {
             path,
             layout,
+            table,
             key,
-            concurrency_key: concurrency_key.map(Template::new),
+            concurrency_key,
         })
     }
 
@@ -111,7 +124,7 @@ impl Reading {
         let Some((place, argument)) = items.read().map_err(|bad| self.invalid(&bad))? else {
             return Ok(None);
         };
-        let header = items.header().map(|(place, _)| place);
+        let header = items.header().and_then(|(place, _)| place);
         let fill = |template: Option<&Template>, option| {
             let key = template.map(|template| self.fill(template, option, &argument, header));
             let key = key.transpose();
@@ -199,6 +212,7 @@ impl Reading {
         let Some((place, names)) = items.header() else {
             return Ok(());
         };
+        let place = place.unwrap_or(Place::line(1));
         let templates = || self.key.iter().chain(&self.concurrency_key);
         let is_left = |name: &&str| templates().any(|it| it.leaves(name));
         names.iter().find(is_left).map_or(Ok(()), |name| {
@@ -211,7 +225,7 @@ impl Reading {
     fn check(&self, mut file: &File) -> Result<Sha256, Failure> {
         let unreadable = |error| self.unreadable(&error);
         let start = file.stream_position().map_err(unreadable)?;
-        let mut items = Items::new(file, self.layout).map_err(unreadable)?;
+        let mut items = Items::with_options(file, self.layout, &self.table).map_err(unreadable)?;
         self.check_columns(&items)?;
         let (mut digest, hasher, mut keys) = (Sha256::new(), RandomState::new(), Vec::new());
         while let Some(entry) = self.next(&mut items)? {
@@ -297,7 +311,8 @@ impl Source {
 
     /// Passes each entry to `accept`, until that returns `false`.
     fn read(&self, notes: Notes, mut accept: impl FnMut(Entry) -> bool) -> Result<(), Failure> {
-        let items = Items::new(blocking(&self.file), self.reading.layout);
+        let Reading { layout, table, .. } = &self.reading;
+        let items = Items::with_options(blocking(&self.file), *layout, table);
         let mut items = items.map_err(|error| self.reading.unreadable(&error))?;
         if items.is_ambiguous() {
             notes.note("each element of the array is a job; --input jsonl makes the line one job");
@@ -305,7 +320,7 @@ impl Source {
         if let Some(warning) = items.warning() {
             notes.warning(format_args!("{}: {warning}", self.reading.name()));
         }
-        if let Some((_, names)) = items.header().filter(|(_, names)| names.len() == 1) {
+        if let Some((Some(_), names)) = items.header().filter(|(_, names)| names.len() == 1) {
             notes.note(format_args!(
                 "{:?} is the header; --lines reads a list without one",
                 &names[0]

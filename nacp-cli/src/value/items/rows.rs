@@ -31,6 +31,11 @@ impl Row {
         self.cells.iter().map(str::trim).filter(|it| !it.is_empty())
     }
 
+    /// Returns the trimmed text of a cell, which is empty if the row has no such column.
+    pub(super) fn text(&self, column: usize) -> &str {
+        self.cells.get(column).unwrap_or_default().trim()
+    }
+
     /// Returns whether only one cell has text.
     pub(super) fn is_lone(&self) -> bool {
         self.texts().nth(1).is_none()

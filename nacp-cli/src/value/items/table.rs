@@ -1,6 +1,7 @@
 //! Reads each row of a table as an object of strings, under the names in its header.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::io::{self, BufRead};
 
 use csv::StringRecord;
@@ -9,19 +10,32 @@ use serde::{Serialize, Serializer};
 
 use super::rows::{Row, Rows};
 use super::scanner::Scanner;
-use super::{BadItem, Place, bad, separator, title};
+use super::strays::Strays;
+use super::{BadItem, Place, bad, header, separator, title};
 
 /// How much is read ahead to find the separator and the header.
 const SAMPLE_BYTES: usize = 1 << 20;
 
+/// What the user has said about a table. Any other doubt is an error.
+#[derive(Debug, Clone, Default)]
+pub struct TableOptions {
+    /// Whether the first row below any title is the header.
+    pub has_header: bool,
+    /// The names of the columns, if no row is a header or a title.
+    pub columns: Option<Vec<String>>,
+    /// Whether even a row that looks like totals, units or a note is data.
+    pub has_only_data: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Table {
     rows: Rows,
-    /// Where the header is.
-    place: Place,
+    /// Where the header is, if there is one.
+    place: Option<Place>,
     /// Spreadsheets export unused columns, whose names are empty.
     names: StringRecord,
     warning: Option<String>,
+    strays: Option<Strays>,
 }
 
 impl Table {
@@ -30,6 +44,7 @@ impl Table {
         scanner: &mut Scanner<impl BufRead>,
         sample: &[u8],
         usual: u8,
+        options: &TableOptions,
     ) -> Result<Self, BadItem> {
         // The last row of a full sample is cut off, and would not fit the header.
         let sample = match sample.iter().rposition(|byte| b"\r\n".contains(byte)) {
@@ -49,39 +64,64 @@ impl Table {
                 (separator, separator::first_rows(sample, separator))
             }
         };
-        let (title_rows, warning) = title::find(&first_rows)?;
-        let mut rows = Rows::new(separator);
+        let mut table = Self {
+            rows: Rows::new(separator),
+            place: None,
+            names: options.columns.iter().flatten().collect(),
+            warning: None,
+            strays: None,
+        };
+        let body = if options.columns.is_some() {
+            first_rows.first().inspect(|row| table.rows.follow(row));
+            &first_rows
+        } else {
+            table.read_header(scanner, &first_rows, options.has_header)?
+        };
+        table.strays = (!options.has_only_data).then(|| Strays::new(body));
+        table.names.trim();
+        table.check_names().map(|()| table)
+    }
+
+    /// Reads up to the end of the header. Returns those of the `first_rows` that are below it.
+    fn read_header<'a>(
+        &mut self,
+        scanner: &mut Scanner<impl BufRead>,
+        first_rows: &'a [Row],
+        is_confirmed: bool,
+    ) -> Result<&'a [Row], BadItem> {
+        let title_rows;
+        (title_rows, self.warning) = title::find(first_rows)?;
         for _ in 0..title_rows {
-            rows.read(scanner)?;
+            self.rows.read(scanner)?;
         }
-        let header = rows.read(scanner)?.inspect(|header| rows.follow(header));
-        let (place, mut names) = header.map_or_else(
-            || (Place::line(1), StringRecord::new()),
-            |it| (it.place, it.cells),
-        );
-        names.trim();
+        let body = first_rows.get(title_rows + 1..).unwrap_or_default();
+        if let Some(row) = self.rows.read(scanner)? {
+            if !is_confirmed {
+                header::check(&row, body)?;
+            }
+            self.rows.follow(&row);
+            (self.place, self.names) = (Some(row.place), row.cells);
+        }
+        Ok(body)
+    }
+
+    fn check_names(&self) -> Result<(), BadItem> {
         let mut columns = HashMap::new();
-        for (name, column) in names.iter().zip(1..).filter(|(name, _)| !name.is_empty()) {
+        for (name, column) in (self.names.iter().zip(1..)).filter(|(name, _)| !name.is_empty()) {
             if let Some(earlier) = columns.insert(name, column) {
-                let problem = format!(
-                    "columns {earlier} and {column} are both named {name:?}: rename one, or add a header if there is none"
-                );
-                return Err(bad(place, problem));
+                let problem =
+                    format!("columns {earlier} and {column} are both named {name:?}: rename one");
+                return Err(bad(self.place.unwrap_or(Place::line(1)), problem));
             }
         }
-        Ok(Self {
-            rows,
-            place,
-            names,
-            warning,
-        })
+        Ok(())
     }
 
     pub(super) fn warning(&self) -> Option<&str> {
         self.warning.as_deref()
     }
 
-    pub(super) const fn header(&self) -> (Place, &StringRecord) {
+    pub(super) const fn header(&self) -> (Option<Place>, &StringRecord) {
         (self.place, &self.names)
     }
 
@@ -89,16 +129,25 @@ impl Table {
         &mut self,
         scanner: &mut Scanner<impl BufRead>,
     ) -> Result<Option<(Place, Payload)>, BadItem> {
-        let Some(Row { place, cells, .. }) = self.rows.read(scanner)? else {
+        let Some(row) = self.rows.read(scanner)? else {
             return Ok(None);
         };
-        self.check(&cells).map_err(|problem| bad(place, problem))?;
-        let object = Payload::new(&Object(&self.names, &cells));
+        let place = row.place;
+        self.check(&row.cells)
+            .map_err(|problem| bad(place, problem))?;
+        if let Some(strays) = &mut self.strays {
+            strays.check(&row)?;
+        }
+        let object = Payload::new(&Object(&self.names, &row.cells));
         Ok(Some((place, object.map_err(|error| bad(place, error))?)))
     }
 
     fn check(&self, cells: &StringRecord) -> Result<(), String> {
-        let (header, width, count) = (self.place, self.names.len(), cells.len());
+        let (width, count) = (self.names.len(), cells.len());
+        let header = fmt::from_fn(|f| match self.place {
+            Some(place) => write!(f, "the header on {place}"),
+            None => f.write_str("--columns"),
+        });
         if count != width {
             let cells = if count == 1 { "cell" } else { "cells" };
             let advice = if count > width {
@@ -107,7 +156,7 @@ impl Table {
                 "give each row a cell for each column"
             };
             return Err(format!(
-                "{count} {cells}, but the header on {header} has {width}: {advice}"
+                "{count} {cells}, but {header} has {width}: {advice}"
             ));
         }
         let columns = || self.names.iter().zip(cells);
@@ -115,12 +164,13 @@ impl Table {
             columns().position(|(name, cell)| name.is_empty() && !cell.trim().is_empty())
         {
             return Err(format!(
-                "column {} has no name in the header on {header}: name it, or remove any title above the header",
+                "column {} has no name in {header}: name it, or remove any title above the header",
                 index + 1
             ));
         }
-        if width > 1 && columns().all(|(name, cell)| name == cell.trim()) {
-            return Err(format!("it repeats the header on {header}: remove it"));
+        if (width > 1 || self.place.is_none()) && columns().all(|(name, cell)| name == cell.trim())
+        {
+            return Err(format!("it repeats {header}: remove it"));
         }
         Ok(())
     }
@@ -154,8 +204,8 @@ impl Serialize for Object<'_> {
 mod tests {
     use std::io::{self, Read as _};
 
-    use super::super::tests::{read, utf16};
-    use crate::value::items::{Items, Layout};
+    use super::super::tests::{read, read_table, utf16};
+    use crate::value::items::{Items, Layout, TableOptions};
     use crate::value::payload;
 
     fn csv(text: impl AsRef<[u8]>) -> String {
@@ -255,6 +305,31 @@ mod tests {
         ] {
             let (all, expected) = (csv(text), format!("line {line}: {cause}"));
             assert!(all.contains(&expected), "{all}");
+        }
+    }
+
+    #[test]
+    fn named_columns_make_the_first_row_data() {
+        let options = TableOptions {
+            columns: Some(vec!["a".into(), "b".into()]),
+            ..TableOptions::default()
+        };
+        for (text, expected) in [
+            (
+                "ann;17\nbob;42",
+                r#"1={"a":"ann","b":"17"} 2={"a":"bob","b":"42"}"#,
+            ),
+            (
+                "Ann,\nbob,x\nCy,1",
+                r#"1={"a":"Ann","b":""} 2={"a":"bob","b":"x"} 3={"a":"Cy","b":"1"}"#,
+            ),
+            ("a,b\nx,y", "line 1: it repeats --columns: remove it"),
+            (
+                "x\ny",
+                "line 1: 1 cell, but --columns has 2: give each row a cell for each column",
+            ),
+        ] {
+            assert_eq!(read_table(text, &options), expected);
         }
     }
 

@@ -34,7 +34,7 @@ pub(super) fn length(rows: &[Row]) -> usize {
 pub(super) fn find(rows: &[Row]) -> Result<(usize, Option<String>), BadItem> {
     let length = length(rows);
     let ([first, ..], [header, below @ ..]) = rows.split_at(length) else {
-        return check_header(rows).map(|warning| (0, warning));
+        return check_header(rows).map(|()| (0, None));
     };
     if below.is_empty() && first.cells.len() != header.cells.len() {
         let problem = format!(
@@ -88,25 +88,23 @@ fn is_title(first: &Row, header: &Row, next: Option<&Row>) -> bool {
     }
 }
 
-/// Checks a first row that lacks the shape of a title, but could be one all the same.
-fn check_header(rows: &[Row]) -> Result<Option<String>, BadItem> {
+/// Returns whether empty rows set the first of three rows off as they would a title.
+pub(super) fn is_set_off(first: &Row, second: &Row, third: &Row) -> bool {
+    second.gap > third.gap && !is_name(first)
+}
+
+/// Checks the first row of a single column, which could be a title without having that shape.
+fn check_header(rows: &[Row]) -> Result<(), BadItem> {
     let [first, second, third, ..] = rows else {
-        return Ok(None);
+        return Ok(());
     };
     let (place, text) = (first.place, first.texts().next().unwrap_or_default());
-    let is_set_off = second.gap > third.gap && !is_name(first);
-    let is_column = rows.iter().all(Row::is_lone);
-    let is_phrase = text.contains(char::is_whitespace);
-    let remedy = match (is_column, is_set_off) {
-        (true, true) => "the empty row under the header",
-        (true, false) if is_phrase && text.starts_with('#') => "the `#` of the header",
-        (true, false) if !is_phrase => return Ok(None),
-        (false, false) => return Ok(None),
-        _ => {
-            return Ok(Some(format!(
-                "{place} is taken for the header; remove it if it is a title"
-            )));
+    let remedy = match rows.iter().all(Row::is_lone) {
+        true if is_set_off(first, second, third) => "the empty row under the header",
+        true if text.starts_with('#') && text.contains(char::is_whitespace) => {
+            "the `#` of the header"
         }
+        _ => return Ok(()),
     };
     let problem = format!(
         "this could be the header of one column, or a title: remove the title, or {remedy}"
@@ -254,10 +252,6 @@ mod tests {
                 "line 1: this could be the header of one column, or a title: remove the title, or {remedy}"
             );
             assert_eq!(csv(text), (problem, None));
-        }
-        for text in ["Author,Ada\n\nid,eur\n1,2", "Our files\npath\na"] {
-            let warning = "line 1 is taken for the header; remove it if it is a title";
-            assert_eq!(csv(text).1.unwrap(), warning);
         }
         for (text, values) in [
             ("path\n\na\nb", r#"3={"path":"a"} 4={"path":"b"}"#),

@@ -41,6 +41,20 @@ fn floats_stay_floats_in_progress_and_results() {
 }
 
 #[test]
+fn output_that_only_looks_like_a_number_keeps_its_text() {
+    let farm = Farm::new();
+    let _worker = Daemon::start(&mut farm.command("work train -- echo {text}"));
+    for (text, printed) in [
+        ("1234e56", "\"1234e56\""),
+        ("1.10", "\"1.10\""),
+        ("17", "17"),
+    ] {
+        let result = farm.ok(&format!(r#"call train {{"text":"{text}"}}"#));
+        assert_eq!(result.trim_end(), printed);
+    }
+}
+
+#[test]
 fn printed_results_and_progress_keep_the_order_of_keys_and_wrap_long_integers() {
     let farm = Farm::new();
     let _worker = farm.worker(

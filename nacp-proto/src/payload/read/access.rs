@@ -16,6 +16,8 @@ pub(super) struct Entries<'a, 'de> {
     ended: bool,
     /// Those that have not had their turn.
     fields: Fields,
+    /// All of them, if this is a struct.
+    known: Option<Fields>,
 }
 
 impl<'a, 'de> Entries<'a, 'de> {
@@ -26,11 +28,17 @@ impl<'a, 'de> Entries<'a, 'de> {
             done: 0,
             ended: false,
             fields: &[],
+            known: None,
         }
     }
 
-    pub(super) const fn of_struct(self, fields: Fields) -> Self {
-        Self { fields, ..self }
+    pub(super) fn of_struct(self, known: Option<Fields>) -> Self {
+        let fields = known.unwrap_or_default();
+        Self {
+            fields,
+            known,
+            ..self
+        }
     }
 
     #[inline]
@@ -87,6 +95,9 @@ impl<'de> de::MapAccess<'de> for &mut Entries<'_, 'de> {
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         if self.more()? {
             self.reader.key_at = self.reader.scanner.at();
+            if self.reader.is_strict {
+                self.reader.note_key(self.known);
+            }
             if let Some(field) = self.fields.split_off_first() {
                 self.reader.likely_field = field;
             }

@@ -29,6 +29,8 @@ pub(super) trait Target {
 pub(in crate::payload) enum Method {
     Decode,
     DecodeWithPath,
+    /// With a path, and refusing unknown fields.
+    DecodeStrictly,
     ToValue,
 }
 
@@ -70,7 +72,7 @@ impl Failure {
     }
 
     fn into_error(self, cbor: &[u8], method: Method) -> PayloadReadError {
-        if method != Method::DecodeWithPath && self.error.message().is_none() {
+        if matches!(method, Method::Decode | Method::ToValue) && self.error.message().is_none() {
             return self.error;
         }
         let message = self.error.to_string();
