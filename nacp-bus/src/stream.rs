@@ -122,7 +122,7 @@ impl<P> EventStream<P> {
     /// [`TryRecvError::Empty`] otherwise.
     pub fn try_recv(&mut self) -> Result<StreamItem<P>, TryRecvError> {
         let mut state = self.queue.lock();
-        match state.items.pop_front() {
+        match state.pop() {
             Some(item) => Ok(item),
             None if state.is_closed => Err(TryRecvError::Ended),
             None => Err(TryRecvError::Empty),
@@ -191,6 +191,18 @@ struct State<P> {
     is_closed: bool,
 }
 
+impl<P> State<P> {
+    /// Takes the oldest item for the reader.
+    fn pop(&mut self) -> Option<StreamItem<P>> {
+        let item = self.items.pop_front()?;
+        let room = self.items.capacity();
+        if room > KEPT_ITEMS && self.items.len() <= room / 4 {
+            self.items.shrink_to(KEPT_ITEMS.max(room / 2));
+        }
+        Some(item)
+    }
+}
+
 pub(crate) fn channel<P>(pattern: &Pattern, capacity: NonZeroUsize) -> (Sender<P>, Arc<Queue<P>>) {
     let state = State {
         items: VecDeque::new(),
@@ -256,11 +268,7 @@ impl<P> Queue<P> {
 
     fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<StreamItem<P>>> {
         let mut state = self.lock();
-        if let Some(item) = state.items.pop_front() {
-            let room = state.items.capacity();
-            if room > KEPT_ITEMS && state.items.len() <= room / 4 {
-                state.items.shrink_to(KEPT_ITEMS.max(room / 2));
-            }
+        if let Some(item) = state.pop() {
             return Poll::Ready(Some(item));
         }
         if state.is_closed {
@@ -296,22 +304,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drained_stream_releases_the_memory_of_a_burst() {
-        let (_sender, queue) = channel(&Pattern::parse("a").unwrap(), NonZeroUsize::MAX);
-        let name: Arc<str> = "a".into();
-        for payload in 0..100_000 {
-            let (name, missed) = (Arc::clone(&name), 0);
-            queue.push(StreamItem {
-                name,
-                payload,
-                missed,
-            });
+    fn a_drained_stream_releases_the_memory_of_a_burst_however_it_is_read() {
+        for is_polled in [true, false] {
+            let bus = EventBus::new();
+            let mut stream = bus.stream(&Pattern::parse("a").unwrap(), NonZeroUsize::MAX);
+            for payload in 0..100_000 {
+                bus.emit("a", &payload);
+            }
+            let mut cx = Context::from_waker(Waker::noop());
+            for expected in 0..100_000 {
+                let item = if is_polled {
+                    Pin::new(&mut stream).poll_next(&mut cx)
+                } else {
+                    Poll::Ready(stream.try_recv().ok())
+                };
+                let payload = item.map(|item| item.map(|it| it.payload));
+                assert_eq!(payload, Poll::Ready(Some(expected)));
+            }
+            assert_eq!(stream.queue.lock().items.capacity(), KEPT_ITEMS);
         }
-        let mut cx = Context::from_waker(Waker::noop());
-        for expected in 0..100_000 {
-            let payload = queue.poll(&mut cx).map(|item| item.map(|it| it.payload));
-            assert_eq!(payload, Poll::Ready(Some(expected)));
-        }
-        assert_eq!(queue.lock().items.capacity(), KEPT_ITEMS);
     }
 }

@@ -32,6 +32,9 @@ pub(crate) struct Backpressure {
 /// on the whole is faster, also when its thread was taken off its core.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(20);
 
+/// A queue with room for more gives half of it back whenever three quarters are unused, so that a burst leaves nothing behind.
+const KEPT_ITEMS: usize = 1024;
+
 #[derive(Debug)]
 struct State<T, E> {
     items: VecDeque<Counted<T>>,
@@ -159,6 +162,10 @@ impl<T, E: Clone> ItemQueue<T, E> {
             if state.items.len() == self.capacity / 2 {
                 self.pressure.set_tight(false);
             }
+            let room = state.items.capacity();
+            if room > KEPT_ITEMS && state.items.len() <= room / 4 {
+                state.items.shrink_to(KEPT_ITEMS.max(room / 2));
+            }
             return Poll::Ready(Some(item));
         }
         if state.end.is_some() {
@@ -192,6 +199,17 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[test]
+    fn a_drained_queue_releases_the_memory_of_a_burst() {
+        let queue = ItemQueue::<u32>::new(usize::MAX);
+        (0..100_000).for_each(|n| drop(queue.push(n, None)));
+        for n in 0..100_000 {
+            let item = poll_fn(|cx| queue.poll(cx)).now_or_never();
+            assert_eq!(item, Some(Some((n, None))));
+        }
+        assert_eq!(queue.state.lock().items.capacity(), KEPT_ITEMS);
+    }
 
     #[test]
     fn the_oldest_makes_room_and_the_next_says_how_many_are_missing() {
