@@ -23,6 +23,16 @@ pub enum DialError {
         /// Its `whyNotOk`.
         why: Text,
     },
+    /// The app's declarations exceed this node's [`Config::max_decl_bytes`](crate::Config::max_decl_bytes).
+    #[error(
+        "limit-reached: the app declares {bytes} bytes of handlers, but max_decl_bytes is {limit}"
+    )]
+    LargeDeclarations {
+        /// Their size in a register.
+        bytes: usize,
+        /// The limit, in bytes.
+        limit: usize,
+    },
     /// This node terminated, or disconnected from the app.
     #[error("terminated")]
     Terminated,
@@ -40,6 +50,7 @@ impl DialError {
             Self::ExpectMismatch { .. } => "expect-mismatch",
             Self::TransportClosed => "transport-closed",
             Self::Refused { why } => why,
+            Self::LargeDeclarations { .. } => "limit-reached",
             Self::Terminated => "terminated",
             Self::Reauthenticating => "reauthenticating",
         }

@@ -1,7 +1,10 @@
 //! One connection: its registration state, lanes and acceptance counters.
 
 mod acks;
+mod buffers;
+mod notices;
 mod transfers;
+mod turns;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,12 +23,16 @@ use crate::out::{self, Out};
 use crate::relay_window::RelayWindow;
 use crate::timers::{Alarm, Timer};
 use crate::user::Notice;
-use crate::{AuthorizeId, Source, Terms, Transmit, User};
+use crate::{AuthorizeId, Source, Terms, Transmit};
 use acks::Acks;
 pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
+use buffers::Buffers;
+pub(crate) use buffers::QUEUE_PROBE;
+pub(crate) use notices::{Naming, SENDER};
 pub use transfers::TRANSFER_PAUSE;
 use transfers::Transfers;
 pub(crate) use transfers::{RECEIPT, is_within, receipt_validity};
+use turns::{Bulk, Turns};
 
 /// Bytes that a peer may have submitted and unaccepted, or one larger message alone.
 const WINDOW: u64 = 4 << 20;
@@ -38,9 +45,6 @@ const MAX_RELAYED_CONTROL: u64 = 1 << 20;
 
 /// Bytes kept beside a register that waits for its answer.
 const MAX_KEPT: u64 = 1 << 20;
-
-/// The sender notices that a connection remembers, so that a few apps' introductions need none after their first.
-const MAX_NOTICES: usize = 8;
 
 /// A connection that accepts no relayed message for this long counts as stalled when memory is short.
 const STALLED: Duration = Duration::from_secs(1);
@@ -162,6 +166,13 @@ pub(crate) struct Peer {
     sent: Accepted,
     accepted: Accepted,
     bulk: VecDeque<Submitted>,
+    /// The bytes of those messages.
+    unaccepted_bytes: u64,
+    /// Whether either end is a gateway, so that it carries the messages of several apps.
+    is_shared: bool,
+    /// The messages of the bulk lane that wait for their turn, if any.
+    turns: Option<Box<Turns>>,
+    buffers: Buffers,
     /// Bytes of the bulk lane that are unaccepted and no relayed ones.
     own_bytes: u64,
     /// What is to be known when the control lane is accepted so far.
@@ -204,6 +215,10 @@ impl Peer {
             sent: Accepted::default(),
             accepted: Accepted::default(),
             bulk: VecDeque::new(),
+            unaccepted_bytes: 0,
+            is_shared: false,
+            turns: None,
+            buffers: Buffers::default(),
             own_bytes: 0,
             control: VecDeque::new(),
             relayed: HashMap::new(),
@@ -260,17 +275,8 @@ impl Peer {
         self.is_web = true;
     }
 
-    /// Returns the user in the last sender notice about this app, if that is remembered.
-    pub(crate) fn sender(&self, app: &AppId) -> Option<&User> {
-        let notice = self.notices.iter().rfind(|it| it.app == *app)?;
-        Some(&notice.user)
-    }
-
-    pub(crate) fn add_notice(&mut self, notice: Notice) {
-        if self.notices.len() == MAX_NOTICES {
-            self.notices.pop_front();
-        }
-        self.notices.push_back(notice);
+    pub(crate) const fn set_shared(&mut self) {
+        self.is_shared = true;
     }
 
     pub(crate) const fn relay_window(&self) -> RelayWindow {
@@ -319,6 +325,18 @@ impl Peer {
 
     pub(crate) const fn stage(&self) -> &Stage {
         &self.stage
+    }
+
+    /// Returns the link whose app it belongs to.
+    #[inline]
+    pub(crate) const fn bound(&self) -> Option<LinkKey> {
+        match self.stage {
+            Stage::Bound(link) => Some(link),
+            Stage::New
+            | Stage::Dialled { .. }
+            | Stage::Applying(_)
+            | Stage::Unregistered { .. } => None,
+        }
     }
 
     /// The peer moves on. What has a limit in its new stage is given one; any other has none.
@@ -376,6 +394,9 @@ impl Peer {
 
     /// Closes the connection behind what was said.
     pub(crate) fn close(&mut self, how: Close, out: &mut Out) {
+        if how != Close::Abort {
+            self.end_turns(out);
+        }
         self.flush_acks(out);
         out.transmit(Transmit::Close { peer: self.id, how });
     }
@@ -415,7 +436,7 @@ impl Peer {
         self.transmit(Lane::Control, encoded, out);
     }
 
-    /// Sends a message in the bulk lane, where it overtakes nothing.
+    /// Sends a message in the bulk lane, where it overtakes none to the same app.
     pub(crate) fn send_bulk(&mut self, to: &AppId, body: Body, out: &mut Out) -> MessageId {
         let id = out.id();
         self.send_bulk_message(&out.message(id.clone(), to, body), out);
@@ -423,16 +444,21 @@ impl Peer {
     }
 
     pub(crate) fn send_bulk_message(&mut self, message: &Message, out: &mut Out) {
+        self.send_after(&message.to, message, out);
+    }
+
+    /// Sends a message in the bulk lane, after the earlier ones from or to `app`.
+    pub(crate) fn send_after(&mut self, app: &AppId, message: &Message, out: &mut Out) {
         out.outbound(Some(self.id), message);
         out.totals.sent(Some(message.message_type()));
         let encoded = out.encode(message);
-        self.submit(encoded, Submitter::Node, out);
+        self.submit(app, encoded, Submitter::Node, out);
     }
 
     /// Sends an encoded message in the bulk lane.
-    pub(crate) fn send_encoded(&mut self, encoded: Encoded, out: &mut Out) {
+    pub(crate) fn send_encoded(&mut self, to: &AppId, encoded: Encoded, out: &mut Out) {
         out.outbound_encoded(self.id, &encoded);
-        self.submit(encoded, Submitter::Node, out);
+        self.submit(to, encoded, Submitter::Node, out);
     }
 
     /// Sends a link's heartbeat. [`accept_control`](Self::accept_control) reports its acceptance.
@@ -449,42 +475,62 @@ impl Peer {
         id
     }
 
-    /// Hands a message to the transport in the bulk lane.
+    /// Sends one of the node's own messages in the bulk lane, after the earlier ones from or to `app`.
     #[inline]
-    pub(crate) fn submit(&mut self, encoded: Encoded, of: Submitter, out: &mut Out) {
-        let bytes = encoded.len() as u64;
+    pub(crate) fn submit(&mut self, app: &AppId, encoded: Encoded, of: Submitter, out: &mut Out) {
+        let naming = None;
+        self.queue_bulk(
+            app,
+            Bulk {
+                encoded,
+                of,
+                naming,
+            },
+            out,
+        );
+    }
+
+    /// Counts bytes of the bulk lane against their sender until they are accepted.
+    #[inline]
+    fn count_waiting(&mut self, of: Submitter, bytes: u64) {
         if let Submitter::Relayed(from) = of {
             self.relayed.entry(from).or_default().bytes += bytes;
         } else {
             self.own_bytes = self.own_bytes.saturating_add(bytes);
         }
-        if bytes >= transfers::LARGE {
-            self.watch_large(out);
-        }
-        self.bulk.push_back(Submitted { bytes, of });
-        self.transmit(Lane::Bulk, encoded, out);
     }
 
-    /// Passes on a message that the app of a link has sent. `false` if as many bytes of it wait here as its
-    /// share is, or too many messages of the control lane.
-    pub(crate) fn relay(
-        &mut self,
-        lane: Lane,
-        encoded: Encoded,
-        (from, share): (LinkKey, u64),
-        out: &mut Out,
-    ) -> bool {
+    /// Returns whether the app of a link has fewer than `share` bytes waiting here, and not too much in the control lane.
+    pub(crate) fn may_relay(&self, lane: Lane, from: LinkKey, share: u64) -> bool {
         let waiting = self.relayed.get(&from).copied().unwrap_or_default();
         let is_much =
             waiting.control >= MAX_CONTROL || waiting.control_bytes >= MAX_RELAYED_CONTROL;
-        if waiting.bytes >= share || (lane == Lane::Control && is_much) {
-            return false;
-        }
-        if lane == Lane::Bulk {
-            self.submit(encoded, Submitter::Relayed(from), out);
-            self.note_relay_progress(from, out.now());
-            return true;
-        }
+        waiting.bytes < share && !(lane == Lane::Control && is_much)
+    }
+
+    /// Passes on a message of `sender` in the bulk lane. It counts against the link `from`, which the senders of a fabric share.
+    pub(crate) fn relay_bulk(
+        &mut self,
+        (sender, from): (&AppId, LinkKey),
+        encoded: Encoded,
+        naming: Option<Box<Naming>>,
+        out: &mut Out,
+    ) {
+        let of = Submitter::Relayed(from);
+        self.queue_bulk(
+            sender,
+            Bulk {
+                encoded,
+                of,
+                naming,
+            },
+            out,
+        );
+        self.note_relay_progress(from, out.now());
+    }
+
+    /// Passes on a message of a link's app in the control lane.
+    pub(crate) fn relay_control(&mut self, from: LinkKey, encoded: Encoded, out: &mut Out) {
         let bytes = encoded.len() as u64;
         let relayed = self.relayed.entry(from).or_default();
         relayed.bytes += bytes;
@@ -494,7 +540,6 @@ impl Peer {
         self.transmit(Lane::Control, encoded, out);
         let sent = (self.sent.control, Control::Relayed(from, bytes));
         self.control.push_back(sent);
-        true
     }
 
     /// Starts or restarts the stall clock for one sender. Returns how many of its bytes are waiting here.
@@ -595,6 +640,7 @@ impl Peer {
         }
         let Submitted { bytes, of } = self.bulk.pop_front()?;
         self.accepted.bulk += 1;
+        self.unaccepted_bytes -= bytes;
         if let Submitter::Relayed(from) = of {
             self.relayed_accepted(from, bytes, 0);
         } else {

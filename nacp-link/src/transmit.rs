@@ -34,6 +34,12 @@ pub enum Transmit {
         /// The peer.
         peer: PeerId,
     },
+    /// The peer is still reading, although the transport holds messages that it has not accepted. Restart any timeout for a write
+    /// that makes no progress. It comes at most twice a second.
+    Progress {
+        /// The peer.
+        peer: PeerId,
+    },
     /// Hand a message to the [fabric](crate::Config::has_fabric), which takes it to
     /// [`Node::handle_carried`](crate::Node::handle_carried) of other gateways, or drops it.
     Carry {

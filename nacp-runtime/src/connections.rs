@@ -95,6 +95,7 @@ impl Connections {
             Transmit::Compress { peer } => io(peer)?.sender.compress(),
             Transmit::Pause { peer } => io(peer)?.command(Command::Pause),
             Transmit::Resume { peer } => io(peer)?.command(Command::Resume),
+            Transmit::Progress { peer } => io(peer)?.sender.report_progress(),
             Transmit::Carry { to, encoded } => writes.carried.push((to, encoded)),
             Transmit::Close { peer, how } => {
                 let io = io(peer)?;

@@ -73,6 +73,9 @@ impl Options {
 
     /// Sets how long a write may make no progress before the connection fails. Default 30 s.
     /// [`Duration::MAX`] disables the timeout.
+    ///
+    /// Progress is a byte that the socket takes, or a [report](crate::Sender::report_progress) that the peer is reading. An app reports
+    /// the peer's ACKs and receipts.
     #[must_use]
     pub const fn write_stall_timeout(mut self, timeout: Duration) -> Self {
         self.write_stall_timeout = timeout;

@@ -1,5 +1,6 @@
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use nacp_proto::{Accepted, ChunkSize, Close, Encoded, Lane};
 
@@ -65,6 +66,13 @@ impl Sender {
     /// Returns the cumulative number of messages written in each lane.
     pub fn accepted(&self) -> Accepted {
         self.handle.shared.accepted()
+    }
+
+    /// Reports that the peer is still reading, which restarts the [stall timeout](crate::Options::write_stall_timeout).
+    ///
+    /// Behind a relay with large buffers, a slow socket can take nothing for minutes while the peer receives steadily.
+    pub fn report_progress(&self) {
+        self.handle.shared.reported.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Sets the maximum size of subsequent frames.

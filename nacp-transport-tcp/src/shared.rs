@@ -1,4 +1,5 @@
 use std::io;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 
@@ -19,6 +20,8 @@ pub(crate) struct Shared {
     writer: Mutex<Writer>,
     pub(crate) outbox: Outbox,
     reader: Mutex<Reader>,
+    /// Counts the [reports](crate::Sender::report_progress) that the peer is still reading.
+    pub(crate) reported: AtomicU64,
 }
 
 /// The reading side of a connection.
@@ -58,6 +61,7 @@ impl Shared {
                 receiver: None,
                 lingerer: None,
             }),
+            reported: AtomicU64::new(0),
         }
     }
 

@@ -2,6 +2,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -121,7 +122,8 @@ impl WriterTask {
                 Turn::Done => self.stall.rest(),
                 Turn::Blocked => {
                     self.check_closing(cx)?;
-                    self.stall.check(cx, written)?;
+                    let reported = self.shared.reported.load(Ordering::Relaxed);
+                    self.stall.check(cx, written.wrapping_add(reported))?;
                     return Ok(Poll::Pending);
                 }
                 Turn::Spent => {

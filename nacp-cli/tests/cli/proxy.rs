@@ -81,6 +81,22 @@ fn a_reset_by_the_target_ends_the_callers_connection() {
 }
 
 #[test]
+fn a_slow_line_passes_the_first_bytes_of_a_write_long_before_its_last() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let proxy = Proxy::start(&address, &["--slow", "100"]);
+    let mut caller = TcpStream::connect(&proxy.address).unwrap();
+    // These take 160 s.
+    caller.write_all(&[7; 16_000]).unwrap();
+    let (target, _) = listener.accept().unwrap();
+    target
+        .set_read_timeout(Some(Duration::from_secs(20)))
+        .unwrap();
+    let mut first = [0];
+    assert_eq!((target.peek(&mut first).unwrap(), first), (1, [7]));
+}
+
+#[test]
 fn a_delay_shows_in_every_round_trip() {
     let served = Served::start();
     let proxy = Proxy::start(served.address(), &["--delay", "30ms"]);

@@ -21,13 +21,9 @@ pub(crate) struct Announcer {
 }
 
 impl Announcer {
-    pub(crate) fn declare(&mut self, io: &mut Io, mut decl: Decl) {
-        io.node.set_decl(decl.clone());
-        // As in a register, schemas are left out.
-        for entry in decl.events.iter_mut().chain(&mut decl.abilities) {
-            (entry.argument, entry.result) = (None, None);
-        }
-        self.payload = Some(decl.to_payload());
+    pub(crate) fn declare(&mut self, io: &mut Io, decl: Decl) {
+        io.node.set_decl(decl);
+        self.payload = Some(io.node.brief_decl().to_payload());
         for app in io
             .node
             .online()

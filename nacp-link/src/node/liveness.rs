@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_proto::AppId;
+use nacp_proto::{AppId, Body, Decoded};
 
 use super::Node;
 use crate::ids::LinkKey;
 use crate::link::{Deferral, Link};
-use crate::peer::Stage;
+use crate::peer::{RECEIPT, Stage};
 use crate::{Cause, LinkState, PeerId};
 
 /// # Liveness
@@ -43,6 +43,31 @@ impl Node {
             self.announce_transfer(peer, key);
         } else if link.peer() == Some(peer) {
             link.liveness_mut().handle_receipt(self.out.now());
+        }
+    }
+
+    /// Handles an ACK or a response that has arrived on the connection of `key`, whichever apps it is from and to.
+    #[cold]
+    pub(super) fn report_progress(&mut self, peer: PeerId, key: LinkKey, reply: &Decoded) {
+        let (Some(link), Some(known)) = (self.links.get(key), self.peers.get_mut(peer)) else {
+            return;
+        };
+        // A gateway's receipt in an app's name is about that app's connection.
+        if matches!(reply.body(), Some(Body::Ack { parent_id, .. }) if *parent_id == RECEIPT)
+            && reply.envelope().from != link.app()
+        {
+            return;
+        }
+        known.report_progress(&mut self.out);
+    }
+
+    /// Follows a message on a connection to or from a gateway, where an app hears nothing while it waits behind the others.
+    #[cold]
+    pub(super) fn follow_queues(&mut self, peer: PeerId, key: LinkKey) {
+        if let (Some(link), Some(known)) = (self.links.get(key), self.peers.get_mut(peer))
+            && link.has_long_queue(known, &mut self.out)
+        {
+            self.handle_receipt(peer, key);
         }
     }
 

@@ -184,6 +184,7 @@ impl Node {
                 link.accepted(place, connection, &mut self.out);
             }
         }
+        known.take_turns(&mut self.out);
         let has_line = known.first_in_line().is_some();
         if let Some(link) = known.farewell_accepted() {
             self.drop_link(link, Cause::Unregistered);

@@ -31,6 +31,16 @@ impl Node {
         self.out.set_now(now);
         if let Some(known) = self.peers.get_mut(peer) {
             known.completed(|| lane_of(&inbound.decoded, inbound.bytes.len()));
+            let bound = known.bound();
+            if let Some(link) = bound {
+                let is_progress = is_reply(&inbound.decoded) && known.is_progress_due(now);
+                if known.count_received(inbound.bytes.len() as u64, now) {
+                    self.follow_queues(peer, link);
+                }
+                if is_progress {
+                    self.report_progress(peer, link, &inbound.decoded);
+                }
+            }
             self.out.inbound(peer, &inbound.decoded);
             let is_compact = Compact::matches(&inbound.bytes);
             // An ACK may free memory that the next request needs.
@@ -38,7 +48,7 @@ impl Node {
                 && inbound.bytes.len() <= Compact::MAX_PAYLOAD
                 && inbound.decoded.message_type() != Some(MessageType::Ack);
             // `sort` would reach the same calls, but move the message several times.
-            if let Stage::Bound(link) = *known.stage()
+            if let Some(link) = bound
                 && self.is_direct(link, &inbound.decoded)
             {
                 if self.screen(peer, link, link, &inbound, is_compact)
@@ -252,6 +262,7 @@ impl Node {
             if is_on_route && *parent_id != KEEPALIVE {
                 link.keep_alive(known, &mut self.out);
             }
+            known.handle_probe_ack(parent_id, more);
             let mut is_known = true;
             for id in std::iter::once(parent_id).chain(more) {
                 is_known &= link.handle_ack(id, &mut self.out);
@@ -396,6 +407,12 @@ impl Node {
             self.drop_link(key, Cause::Unregistered);
         }
     }
+}
+
+/// Returns whether a message shows that something was read. A response may stand for the ACK of its request.
+#[inline]
+fn is_reply(decoded: &Decoded) -> bool {
+    matches!(decoded.body(), Some(Body::Ack { .. } | Body::Response(_)))
 }
 
 fn is_small_call_with_headers(decoded: &Decoded) -> bool {

@@ -29,7 +29,7 @@ impl Node {
     /// Returns our register information. Extensions are omitted for an unnamed target.
     pub(super) fn own_info(&self, link: Option<LinkId>) -> PeerInfo {
         let native = link.map(|link| self.native(link));
-        let mut info = PeerInfo::new(self.config.is_gateway, self.config.decl.clone(), native);
+        let mut info = PeerInfo::new(self.config.is_gateway, self.brief_decl.clone(), native);
         info.is_generated = native.is_some() && self.config.is_id_generated;
         info
     }
@@ -83,6 +83,9 @@ impl Node {
         }
         if is_visit {
             link.set_visit();
+        }
+        if self.config.is_gateway || info.is_gateway {
+            known.set_shared();
         }
         known.belongs_to(link.memory().account());
         self.admission.remove_peer(peer);

@@ -11,7 +11,7 @@ use crate::out::{self, Out};
 const LATELY: Duration = Duration::from_secs(1);
 
 /// A message that is incomplete for this long is a slow transfer. Also the least time between two receipts by default.
-const SLOW: Duration = Duration::from_millis(500);
+pub(super) const SLOW: Duration = Duration::from_millis(500);
 
 /// A transfer that has not advanced for this long has its link checked.
 ///
@@ -36,6 +36,8 @@ pub(super) struct Transfers {
     pause: Option<Instant>,
     /// When the first bytes of the present one did.
     since: Option<Instant>,
+    /// When the slow one in the bulk lane began. Unlike `since`, no control message between its chunks resets it.
+    bulk_since: Option<Instant>,
     /// Whether a message has been completed since those bytes, which may have been its own.
     has_completed: bool,
     /// When a slow transfer was last seen to advance, in either direction.
@@ -101,6 +103,7 @@ impl Peer {
             return false;
         }
         transfers.moved = Some(now);
+        transfers.bulk_since = transfers.bulk_since.or(transfers.since);
         renew(&mut transfers.confirmed, ack_timeout, now)
     }
 
@@ -117,7 +120,7 @@ impl Peer {
         {
             (transfers.pause, transfers.has_completed) = (None, true);
             if lane() == Lane::Bulk {
-                transfers.since = None;
+                (transfers.since, transfers.bulk_since) = (None, None);
             }
         }
     }
@@ -131,7 +134,7 @@ impl Peer {
         })
     }
 
-    /// A large message has been handed to the transport.
+    /// A large message has been queued.
     pub(super) fn watch_large(&mut self, out: &mut Out) {
         let transfers = self.transfers.get_or_insert_default();
         let writing = transfers.writing.get_or_insert_with(|| Writing {
@@ -148,7 +151,7 @@ impl Peer {
         let (Some(transfers), now) = (&mut self.transfers, out.now()) else {
             return false;
         };
-        let has_large = || self.bulk.iter().any(|it| it.bytes >= LARGE);
+        let has_large = || self.turns.is_some() || self.bulk.iter().any(|it| it.bytes >= LARGE);
         transfers
             .writing
             .take_if(|it| it.next_sample <= now && !has_large());
@@ -172,6 +175,14 @@ impl Peer {
     pub(crate) fn is_receiving(&self, now: Instant) -> bool {
         let transfers = self.transfers.as_ref();
         transfers.is_some_and(|transfers| is_within(transfers.progress, LATELY, now))
+    }
+
+    /// Returns when the incomplete message began to arrive, if it has grown within `window`.
+    pub(crate) fn incomplete_since(&self, window: Duration, now: Instant) -> Option<Instant> {
+        let transfers = self.transfers.as_ref()?;
+        transfers
+            .bulk_since
+            .filter(|_| is_within(transfers.progress, window, now))
     }
 
     /// Returns whether a slow transfer has advanced within `window`, in either direction.

@@ -219,8 +219,27 @@ fn a_transfer_from_the_gateway_excuses_a_silent_app_for_one_grace_period_at_most
         assert_eq!(world.state(0, "b"), Some(LinkState::Online));
         world.advance_to(secs(second));
         trickle(&mut world, 0, wire, DIALLER);
+        if second % 2 == 0 {
+            world.signal(3, "a", "complete");
+            world.run();
+        }
     }
     assert_eq!(world.changes(0, "b"), [(0, "online"), (131_000, "offline")]);
+}
+
+#[test]
+fn a_message_from_the_gateway_that_has_begun_in_time_excuses_a_silent_app_until_its_end() {
+    let (mut world, [wire, silent]) = behind_gateway(quiet);
+    world.advance_to(secs(1));
+    world.hold(silent, ACCEPTOR);
+    world.request(0, "b", "unheard");
+    for second in 1..=400 {
+        world.advance_to(secs(second));
+        trickle(&mut world, 0, wire, DIALLER);
+    }
+    world.signal(3, "a", "complete");
+    world.advance(secs(1));
+    assert_eq!(world.changes(0, "b"), [(0, "online"), (401_000, "offline")]);
 }
 
 #[test]

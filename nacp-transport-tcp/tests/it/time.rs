@@ -49,6 +49,22 @@ async fn every_byte_taken_restarts_the_stall_clock() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_report_that_the_peer_reads_restarts_the_stall_clock() {
+    let (_peer, far) = duplex(1000);
+    let end = End::over(far, &Options::default());
+    let start = Instant::now();
+    end.send(&encoded(1, 5000));
+    for _ in 0..4 {
+        sleep(22 * SECOND).await;
+        end.sender.report_progress();
+    }
+    let fault = end.writer.await.unwrap().unwrap_err();
+    assert_eq!(fault.reason(), "write-stalled");
+    // The last report, at 88 s, is seen at the next quarter of the limit.
+    assert_eq!(start.elapsed(), (90 + 30) * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
 async fn idle_connection_never_stalls() {
     let (mut peer, far) = duplex(1000);
     let mut end = End::over(far, &Options::default());

@@ -41,6 +41,9 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
             Failure::new(Exit::Violation, "register", *reason, message)
         }
         ConnectError::Register(DialError::Refused { why }) => refused(why),
+        ConnectError::Register(error @ DialError::LargeDeclarations { .. }) => {
+            Failure::new(Exit::Refused, "register", error.as_str(), error.to_string())
+        }
         ConnectError::Register(DialError::ExpectMismatch { found }) => {
             let app = target.app.as_ref().map_or("*", |app| app.as_str());
             let message = format!("{found} answered instead of {}", escaped(app));

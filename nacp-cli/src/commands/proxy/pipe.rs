@@ -29,6 +29,12 @@ pub(super) struct Ended {
 /// Bytes held back in one direction: beyond that nothing more is read.
 const MOST_HELD: usize = 4 << 20;
 
+/// The same for pieces, which are small on a slow line.
+const MOST_PIECES: usize = 64 << 10;
+
+/// A slow line delivers this often in a second. With long gaps between its pieces, it would look like a dead one.
+const PIECES_PER_SECOND: u32 = 10;
+
 /// Bytes read at once.
 const CHUNK: usize = 16 << 10;
 
@@ -130,6 +136,7 @@ impl<'a> Way<'a> {
         let mut buffer = vec![0; CHUNK];
         loop {
             let due = self.held.front().map(|(due, _)| *due);
+            let has_room = self.held_bytes < MOST_HELD && self.held.len() < MOST_PIECES;
             tokio::select! {
                 biased;
                 () = wait(due), if due.is_some() => {
@@ -139,7 +146,7 @@ impl<'a> Way<'a> {
                         *self.passed += bytes.len() as u64;
                     }
                 }
-                read = from.read(&mut buffer), if is_open && self.held_bytes < MOST_HELD => {
+                read = from.read(&mut buffer), if is_open && has_room => {
                     match read {
                         Ok(0) => is_open = false,
                         Ok(read) => self.hold(&buffer[..read]),
@@ -158,14 +165,17 @@ impl<'a> Way<'a> {
         if faults.blackhole || self.hole.is_some_and(|hole| now >= hole) {
             return;
         }
-        if let Some(rate) = faults.slow {
-            let taken = Duration::from_secs_f64(bytes.len() as f64 / f64::from(rate));
-            self.busy_until = self.busy_until.max(now) + taken;
-        }
         let delay = faults.delay.unwrap_or(Duration::ZERO);
-        let due = self.busy_until.max(now) + delay;
-        self.held_bytes += bytes.len();
-        self.held.push_back((due, bytes.to_vec()));
+        let piece = |rate: u32| rate.div_ceil(PIECES_PER_SECOND) as usize;
+        for piece in bytes.chunks(faults.slow.map_or(CHUNK, piece)) {
+            if let Some(rate) = faults.slow {
+                let taken = Duration::from_secs_f64(piece.len() as f64 / f64::from(rate));
+                self.busy_until = self.busy_until.max(now) + taken;
+            }
+            let due = self.busy_until.max(now) + delay;
+            self.held_bytes += piece.len();
+            self.held.push_back((due, piece.to_vec()));
+        }
     }
 }
 

@@ -109,7 +109,7 @@ pub(super) const LINK: &[Known] = &[
     Known {
         word: "write-stalled",
         met: Met::Transport,
-        meaning: "The peer accepted no data for 30 s while writes were pending.",
+        meaning: "The peer accepted and acknowledged no data for 30 s while writes were pending.",
         heals: "With the next connection, once the app reads again.",
         advice: "check whether the app is hung or suspended, or its network is down",
     },

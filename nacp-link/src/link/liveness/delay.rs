@@ -14,6 +14,12 @@ use crate::peer::{Peer, is_within};
 /// An app that talks, but does not acknowledge the oldest message, goes offline after so many ACK timeouts.
 const MAX_TIMEOUTS: u32 = 12;
 
+/// A queue probe whose ACK takes this much longer than a round trip waits in a queue.
+const QUEUED: Duration = Duration::from_secs(1);
+
+/// In bytes per second: the slowest connection to a gateway on which a message of any size arrives.
+const SLOWEST_RATE: u64 = 1000;
+
 /// Why a timeout that has expired does not count against the app yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Deferral {
@@ -71,11 +77,12 @@ impl Liveness {
         Some(silent_at.min(last)).filter(|until| now < *until)
     }
 
-    /// Behind a gateway: returns whether a slow transfer on either connection explains the timeout that has expired.
+    /// Behind a gateway: returns whether a slow transfer on either connection explains the timeout that has expired. `sent` is the
+    /// size of the link's records that are under way, in bytes.
     pub(crate) fn is_delayed(
         &self,
         cx: &Context,
-        ack_deadline: Option<Instant>,
+        (ack_deadline, sent): (Option<Instant>, u64),
         route: &Peer,
         now: Instant,
     ) -> bool {
@@ -88,9 +95,19 @@ impl Liveness {
         let heartbeat = heartbeat.and_then(|due| Some(due).max(self.heard));
         // Our own connection says nothing of the app, so it must not excuse a silent one for ever.
         let first = ack_deadline.into_iter().chain(heartbeat).min();
-        let is_route_busy =
-            route.has_moved(window, now) && is_within(first, cx.config.reconnect_grace, now);
+        let longest = Duration::from_secs(sent / SLOWEST_RATE).max(cx.config.reconnect_grace);
+        // A message that has begun in time may be the app's, and would be dropped if the link went offline before its end.
+        let judged_at = route.incomplete_since(window, now).unwrap_or(now);
+        let is_route_busy = route.has_moved(window, now) && is_within(first, longest, judged_at);
         is_route_busy || self.has_moved(window, now)
+    }
+
+    /// Returns whether a queue probe is overdue, but not for so long that the app merely talks without acknowledging.
+    pub(crate) fn has_long_queue(&self, cx: &Context, peer: &mut Peer, out: &mut Out) -> bool {
+        let waited = peer.probe_queues(&cx.app, heartbeat::request(out), out);
+        let round_trip = self.measured_round_trip().unwrap_or_default();
+        let longest = cx.config.ack_timeout.saturating_mul(MAX_TIMEOUTS - 1);
+        (round_trip.saturating_add(QUEUED)..longest).contains(&waited)
     }
 
     /// Sends a marker after an overdue record: a heartbeat that overtakes nothing. If it arrives first, the record is lost.
@@ -110,7 +127,7 @@ impl Liveness {
             // A gateway keeps a heartbeat in order if its id has a place.
             let (id, _) = delay.marker.get_or_insert_with(|| (out.id_at(place), now));
             let message = out.message(id.clone(), &cx.app, heartbeat::request(out));
-            route.send_encoded(message.encode(), out);
+            route.send_encoded(&cx.app, message.encode(), out);
         }
         false
     }

@@ -4,6 +4,9 @@
 //! discard it. So a signal waits until its request has left the outbox. An abort or a notice is urgent: it is sent at once, and again
 //! at that point.
 //!
+//! Likewise a resume waits until every earlier pause has left the outbox, and a pause for every earlier resume. The replay of a lost
+//! one would otherwise undo its successor.
+//!
 //! A waiting signal keeps its place in the outbox, and counts as submitted. So the caps, a rewind and the end of a session treat it
 //! like any other record, and later records pass it.
 
@@ -18,41 +21,64 @@ use crate::out::{self, Out};
 use crate::peer::Peer;
 use crate::record::Record;
 
-/// A signal that has been passed over on the present route.
+/// A signal whose route is a gateway.
 #[derive(Debug)]
-pub(super) struct WaitingSignal {
+pub(super) struct RelayedSignal {
     place: Place,
     request: MessageId,
     is_abort: bool,
+    /// `None` unless it is a pause or a resume.
+    is_pause: Option<bool>,
 }
 
-impl Outbound {
-    /// Describes a record if it is a signal that must wait.
-    pub(super) fn waiting_signal(
-        &self,
-        cx: &Context,
-        place: Place,
-        record: &Record,
-    ) -> Option<WaitingSignal> {
+impl RelayedSignal {
+    /// Describes a record if it is such a signal.
+    #[inline]
+    pub(super) fn of(cx: &Context, place: Place, record: &Record) -> Option<Self> {
         if !is_relayed_signal(cx, record) {
             return None;
         }
         let Body::Signal { parent_id, signal } = out::read(&record.encoded)?.body else {
             return None;
         };
-        let is_abort = signal == Signal::Abort;
-        let follows_another = !is_abort && !self.waiting_signals.is_empty();
-        (self.holds(&parent_id) || follows_another).then_some(WaitingSignal {
+        Some(Self {
             place,
             request: parent_id,
-            is_abort,
+            is_abort: signal == Signal::Abort,
+            is_pause: matches!(signal, Signal::Pause | Signal::Resume)
+                .then(|| signal == Signal::Pause),
         })
+    }
+}
+
+impl Outbound {
+    /// Notes that a signal has left the backlog. Returns it if it must wait.
+    pub(super) fn waiting_signal(&mut self, signal: RelayedSignal) -> Option<RelayedSignal> {
+        if let Some(is_pause) = signal.is_pause {
+            let has_left = |(place, _): &mut (Place, bool)| self.outbox.get(*place).is_none();
+            while self.pauses.pop_front_if(has_left).is_some() {}
+            self.pauses.push_back((signal.place, is_pause));
+        }
+        let follows_another = !signal.is_abort && !self.waiting_signals.is_empty();
+        (follows_another || self.could_overtake(&signal)).then_some(signal)
+    }
+
+    /// Returns whether a record that the app must handle before a signal has no ACK yet.
+    fn could_overtake(&self, signal: &RelayedSignal) -> bool {
+        let follows_opposite = |is_pause| {
+            let mut earlier = self
+                .pauses
+                .iter()
+                .take_while(|(place, _)| *place != signal.place);
+            earlier.any(|(place, kind)| *kind != is_pause && self.outbox.get(*place).is_some())
+        };
+        self.holds(&signal.request) || signal.is_pause.is_some_and(follows_opposite)
     }
 
     pub(super) fn defer_signal(
         &mut self,
         cx: &Context,
-        waiting: WaitingSignal,
+        waiting: RelayedSignal,
         peer: &mut Peer,
         out: &mut Out,
     ) {
@@ -66,10 +92,10 @@ impl Outbound {
 
     /// Returns a waiting signal that may leave, with its index: the oldest, or an abort.
     pub(super) fn released_signal(&self) -> Option<(usize, Place)> {
-        let is_released = |it: &WaitingSignal| {
+        let is_released = |it: &RelayedSignal| {
             // An unregister waits for nothing, and must be the last message.
             let next = self.outbox.peek().map(|next| next.record.message_type);
-            !self.holds(&it.request)
+            !self.could_overtake(it)
                 || self.outbox.get(it.place).is_none()
                 || next == Some(MessageType::Unregister)
         };

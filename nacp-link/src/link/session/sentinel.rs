@@ -152,7 +152,7 @@ impl Session {
         let previous = match &mut self.sentinel {
             Sentinel::Checking(check) | Sentinel::Verifying(check) => {
                 check.deadline = deadline;
-                return peer.send_encoded(check.encoded.clone(), out);
+                return peer.send_encoded(app, check.encoded.clone(), out);
             }
             Sentinel::Due(previous) => Some(previous.clone()),
             Sentinel::None | Sentinel::Subscribing(_) | Sentinel::Held(_) => None,

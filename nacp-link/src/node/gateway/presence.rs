@@ -6,10 +6,9 @@ use nacp_proto::{AppId, Body, Instance, Message, Payload, Text};
 use serde::{Deserialize, Serialize};
 
 use super::fabric::Place;
-use super::senders::SENDER;
 use crate::ids::{LinkKey, hex};
 use crate::node::Node;
-use crate::peer::Stage;
+use crate::peer::{SENDER, Stage};
 use crate::{Cause, LinkState, PeerId};
 
 const PRESENCE: &str = "NApp.presence";
@@ -93,11 +92,11 @@ impl Node {
         let watchers = Vec::from_iter(watchers.iter().copied());
         let payload = self.presence_of(app);
         for watcher in watchers {
-            self.send_presence(watcher, payload.clone());
+            self.send_presence(watcher, app, payload.clone());
         }
     }
 
-    pub(super) fn send_presence(&mut self, watcher: PeerId, payload: Payload) {
+    pub(super) fn send_presence(&mut self, watcher: PeerId, app: &AppId, payload: Payload) {
         if let Some(to) = self.watcher_at(watcher).cloned()
             && let Some(peer) = self.peers.get_mut(watcher)
             && peer.has_room_for(payload.len() as u64)
@@ -110,8 +109,9 @@ impl Node {
                 seq: None,
                 joined: None,
             };
-            // In the bulk lane it cannot overtake the app's last messages.
-            peer.send_bulk(&to, body, &mut self.out);
+            let id = self.out.id();
+            // It must not overtake the app's last messages.
+            peer.send_after(app, &self.out.message(id, &to, body), &mut self.out);
         }
     }
 

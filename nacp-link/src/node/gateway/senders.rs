@@ -1,15 +1,14 @@
 //! Sender notices: a gateway tells an app which user it has admitted (specification, 20.4).
 
 use hashbrown::{HashMap, HashSet};
-use nacp_proto::{AppId, Body, Decoded, Lane, Payload, Text};
+use nacp_proto::{AppId, Decoded};
 
 use super::relay::establishes_route;
 use crate::ids::LinkKey;
 use crate::node::Node;
+use crate::peer::Naming;
 use crate::user::Notice;
 use crate::{Cause, PeerId, Role, User};
-
-pub(super) const SENDER: &str = "NApp.sender";
 
 /// One entry is allowed for so many bytes of `memory_max`.
 const MEMORY_PER_ENTRY: u64 = 4 << 10;
@@ -43,14 +42,17 @@ impl Senders {
     }
 }
 
+/// The receiver could take a message for another user's, so it must be dropped.
+pub(super) struct UnknownSender;
+
 impl Node {
-    /// Queues the notice that must precede a relayed message, if any. Returns `false` if the message must be dropped.
+    /// Returns as whom the receiver must know the sender of a message that is about to be queued, if it may need a notice.
     pub(super) fn name_sender(
         &mut self,
         route: PeerId,
         decoded: &Decoded,
-        share: (LinkKey, u64),
-    ) -> bool {
+        source: LinkKey,
+    ) -> Result<Option<Box<Naming>>, UnknownSender> {
         let info = self.link_at(route).and_then(|link| link.session().info());
         let reads_senders = info.is_some_and(|info| info.reads_senders);
         let (from, to) = (decoded.envelope().from, decoded.envelope().to);
@@ -60,11 +62,13 @@ impl Node {
             decoded.envelope().id.sequence().is_some() && !establishes_route(decoded);
         // It was sent to the previous holder of the id, which may have been another user (20.4.6).
         if is_in_session && met.is_none() && !self.senders.forgotten.contains(&route) {
-            return false;
+            return Err(UnknownSender);
         }
-        let Some((user, is_native)) = self.sender_of(from, share.0) else {
+        let Some((user, is_native)) = self.sender_of(from, source) else {
             // Its last messages may follow the news that it has left, but nothing may begin without its user.
-            return is_in_session || !reads_senders;
+            return (is_in_session || !reads_senders)
+                .then_some(None)
+                .ok_or(UnknownSender);
         };
         let stranger;
         let user = match user {
@@ -75,21 +79,16 @@ impl Node {
             }
         };
         if met == Some(user) && (!reads_senders || (is_native && !establishes_route(decoded))) {
-            return true;
+            return Ok(None);
         }
-        let (user, named) = (user.clone(), self.with_owner(user));
-        if reads_senders && self.peers.get(route).and_then(|peer| peer.sender(from)) != Some(&named)
-        {
-            let notice = Notice {
-                app: from.clone(),
-                user: named,
-            };
-            if !self.send_notice(route, to, notice, share) {
-                return false;
-            }
-        }
+        let naming = reads_senders.then(|| {
+            let (app, user, to) = (from.clone(), self.with_owner(user), to.clone());
+            let notice = Notice { app, user };
+            Box::new(Naming { notice, to })
+        });
+        let user = user.clone();
         (self.senders).insert(pair, user, |peer| self.peers.get(peer).is_some());
-        true
+        Ok(naming)
     }
 
     /// Returns a sender's user, if its gateway has named one, and whether it is native. `None` if it is no known member.
@@ -112,35 +111,6 @@ impl Node {
             owner,
             ..user.clone()
         }
-    }
-
-    /// Queues a notice as if its app had sent it, so that it shares the order and the limit of that app's messages.
-    fn send_notice(
-        &mut self,
-        route: PeerId,
-        to: &AppId,
-        notice: Notice,
-        share: (LinkKey, u64),
-    ) -> bool {
-        let id = self.out.id();
-        let body = Body::Notify {
-            parent_id: id.clone(),
-            target_sub_name: Text::from_static(SENDER),
-            hit_sub_name: Text::from_static(SENDER),
-            payload: Payload::binary(&notice).unwrap_or_default(),
-            seq: None,
-            joined: None,
-        };
-        let message = self.out.message(id, to, body);
-        let encoded = self.out.encode(&message);
-        let Some(peer) = self.peers.get_mut(route) else {
-            return false;
-        };
-        let is_taken = peer.relay(Lane::Bulk, encoded, share, &mut self.out);
-        if is_taken {
-            peer.add_notice(notice);
-        }
-        is_taken
     }
 
     /// Handles a notice from one of our gateways.

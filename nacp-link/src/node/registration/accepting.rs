@@ -77,7 +77,7 @@ impl Node {
     }
 
     /// Validates a register independently of the policy.
-    fn register_refusal(&self, app: &AppId, to: &AppId, register: &Register) -> Option<Reason> {
+    fn register_refusal(&mut self, app: &AppId, to: &AppId, register: &Register) -> Option<Reason> {
         let Register { version, info, .. } = register;
         if app.is_any() || *app == self.config.app_id {
             Some(Reason::Malformed)
@@ -88,7 +88,7 @@ impl Node {
         } else if version.major != Version::CURRENT.major || !info.is_supported() {
             Some(Reason::VersionMismatch)
         } else {
-            let is_large = info.decl.encoded_len() > self.config.max_decl_bytes;
+            let is_large = self.declares_too_much(app, &info.decl);
             is_large.then_some(Reason::LimitReached)
         }
     }
@@ -404,7 +404,7 @@ impl Node {
         let (app, id) = (envelope.from.clone(), envelope.id.clone());
         let response = match into_register(decoded) {
             None => Response::not_ok(id.clone(), Reason::Malformed.as_str()),
-            Some(register) if register.info.decl.encoded_len() > self.config.max_decl_bytes => {
+            Some(register) if self.declares_too_much(&app, &register.info.decl) => {
                 Response::not_ok(id.clone(), Reason::LimitReached.as_str())
             }
             Some(register) => {

@@ -188,8 +188,9 @@ impl Node {
             // Our register announced the dropped link, so the attempt redials.
             return;
         }
-        if info.decl.encoded_len() > self.config.max_decl_bytes {
-            return self.fail_dial(id, Reason::LimitReached.into());
+        if self.declares_too_much(app, &info.decl) {
+            let (bytes, limit) = (info.decl.encoded_len(), self.config.max_decl_bytes);
+            return self.fail_dial(id, DialError::LargeDeclarations { bytes, limit });
         }
         match self.open_link(app, true) {
             Some(key) => {

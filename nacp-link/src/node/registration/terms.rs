@@ -102,6 +102,7 @@ impl Node {
         if link.session().is_native() {
             known.acknowledge(link.app(), EXPIRY, Ack::AtOnce, &mut self.out);
         }
+        known.end_turns(&mut self.out);
         // The transport still writes what it holds, so the app may receive all of it.
         while let Some(of) = known.accept_bulk(u64::MAX) {
             if let Submitter::Record {

@@ -425,17 +425,9 @@ impl Node {
             let is_known = info
                 .native
                 .is_none_or(|native| link.session().matches(&native));
-            let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
-            if !is_small && self.out.may_warn() {
-                let (app, bytes, limit) = (
-                    link.app(),
-                    info.decl.encoded_len(),
-                    self.config.max_decl_bytes,
-                );
-                tracing::warn!(target: "nacp::refused", %app, bytes, limit, "the declarations of an app behind a gateway exceed max_decl_bytes");
-            }
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
-            if is_small && link.own_peer().is_none() && !is_there {
+            let (app, is_unbound) = (link.app().clone(), link.own_peer().is_none() && !is_there);
+            if !self.declares_too_much(&app, &info.decl) && is_unbound {
                 self.bind_by(key, gateway, info, id, &response.payload);
             }
         }

@@ -91,6 +91,51 @@ fn a_waiting_signal_can_be_abandoned_but_not_withdrawn() {
 }
 
 #[test]
+fn a_resume_waits_for_the_ack_of_every_earlier_pause_and_a_pause_for_that_of_the_resume() {
+    let (mut world, gateway, job) = with_job();
+    let (_, other) = world.start(0, "z", "e2");
+    world.run();
+    say(&mut world, &gateway, "z", ack(job.clone()));
+    say(&mut world, &gateway, "z", ack(other.clone()));
+    let mark = world.mark();
+    let pauses = [&job, &other].map(|job| send(&mut world, job, Signal::Pause).1);
+    let (_, resume) = send(&mut world, &job, Signal::Resume);
+    send(&mut world, &job, input("m1"));
+    send(&mut world, &job, Signal::Pause);
+    send(&mut world, &other, Signal::Abort);
+    let [first, second] = pauses;
+    say(&mut world, &gateway, "z", ack(second));
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["signal pause", "signal pause", "signal abort"]
+    );
+    let mark = world.mark();
+    say(&mut world, &gateway, "z", ack(first));
+    assert_eq!(
+        gateway.heard_since(&world, mark),
+        ["signal resume", "signal m1"]
+    );
+    let mark = world.mark();
+    say(&mut world, &gateway, "z", ack(resume));
+    assert_eq!(gateway.heard_since(&world, mark), ["signal pause"]);
+}
+
+#[test]
+fn a_resume_follows_the_replay_of_a_lost_pause() {
+    let (mut world, gateway, job) = with_job();
+    say(&mut world, &gateway, "z", ack(job.clone()));
+    let (_, pause) = send(&mut world, &job, Signal::Pause);
+    send(&mut world, &job, Signal::Resume);
+    world.advance(secs(10));
+    answer_introduction(&mut world, &gateway, 1);
+    assert_eq!(times(&world, &gateway, "signal pause"), [0, 10]);
+    assert_eq!(times(&world, &gateway, "signal resume"), []);
+
+    say(&mut world, &gateway, "z", ack(pause));
+    assert_eq!(times(&world, &gateway, "signal resume"), [10]);
+}
+
+#[test]
 fn waiting_signals_precede_an_unregister() {
     let (mut world, gateway, job) = with_job();
     let mark = world.mark();
@@ -152,6 +197,7 @@ fn the_repeat_of_an_abort_waits_for_no_other_job() {
 #[test]
 fn an_abort_follows_its_request_to_a_new_instance() {
     let (mut world, gateway, job) = with_job();
+    world.node(0).set_idempotent(&app("z"), &job);
     send(&mut world, &job, Signal::Abort);
     let early = gateway.last_id(&world, "signal abort");
     say(&mut world, &gateway, "z", ack(early));

@@ -291,6 +291,10 @@ impl World {
                 let (wire, end) = wire_of(peer);
                 self.wires[wire].paused[end] = false;
             }
+            Transmit::Progress { peer } => {
+                let (wire, end) = wire_of(peer);
+                self.wires[wire].ways[end].handle_progress(self.now);
+            }
             Transmit::Close { peer, how } => {
                 let (wire, end) = wire_of(peer);
                 self.sites[site].closes.push((at, wire, how));

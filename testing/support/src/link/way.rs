@@ -35,6 +35,14 @@ pub struct Way {
     pub bottleneck: Option<Bottleneck>,
     /// When the bottleneck has carried all that it holds.
     busy_until: Option<Instant>,
+    /// The bytes that must leave a full bottleneck before the transport accepts again, as behind a relay with large buffers.
+    pub refill: u64,
+    /// Whether the transport waits for that.
+    is_refilling: bool,
+    /// Since when the transport has had a message, and neither accepted one nor been told of progress.
+    stalled_since: Option<Instant>,
+    /// The longest such time, which a stall timeout would have to exceed.
+    pub longest_stall: Duration,
     /// How many messages may still arrive. The others are held back.
     pub passes: usize,
     /// Whether what leaves from now on is lost, and nobody is told.
@@ -127,6 +135,10 @@ impl Way {
             speed: usize::MAX,
             bottleneck: None,
             busy_until: None,
+            refill: 0,
+            is_refilling: false,
+            stalled_since: None,
+            longest_stall: Duration::ZERO,
             passes: usize::MAX,
             swallows: false,
             outbox: [const { VecDeque::new() }; 2],
@@ -160,9 +172,24 @@ impl Way {
         self.delay + self.delay * u32::try_from(part).unwrap() / 1000
     }
 
-    fn is_congested(&self, now: Instant) -> bool {
+    fn is_congested(&mut self, now: Instant) -> bool {
         let both = self.bottleneck.zip(self.busy_until);
-        both.is_some_and(|(it, until)| until >= now + it.time_of(it.buffer))
+        let gap = if self.is_refilling { self.refill } else { 0 };
+        self.is_refilling =
+            both.is_some_and(|(it, until)| until >= now + it.time_of(it.buffer - gap));
+        self.is_refilling
+    }
+
+    /// The transport has accepted a message, or the node has told it that the peer reads.
+    pub(super) fn handle_progress(&mut self, now: Instant) {
+        self.watch_stall(now);
+        self.stalled_since = self.stalled_since.map(|_| now);
+    }
+
+    fn watch_stall(&mut self, now: Instant) {
+        let since = self.stalled_since.unwrap_or(now);
+        self.longest_stall = self.longest_stall.max(now - since);
+        self.stalled_since = Some(since).filter(|_| self.outbox.iter().any(|it| !it.is_empty()));
     }
 
     /// Returns when the parts of a message leave the bottleneck, and when its end does.
@@ -282,6 +309,7 @@ impl World {
             }
         }
         let way = &mut self.wires[wire].ways[from];
+        way.watch_stall(self.now);
         let is_flushed = way.outbox.iter().all(VecDeque::is_empty);
         if is_flushed && way.closing.is_some() && !way.is_finished {
             way.is_finished = true;
@@ -316,6 +344,7 @@ impl World {
             }
         };
         way.accepted.count(lane.0);
+        way.handle_progress(now);
         self.put(wire, from, lane.0, lane.1);
         true
     }
