@@ -42,7 +42,7 @@ export class FieldApp extends NApp {
   isFrozen = false;
 
   constructor(name, options) {
-    super(name, { ...options, limits: { foreignWindow: Infinity } });
+    super(name, { ...options, strictReplay: true, limits: { foreignWindow: Infinity } });
   }
 
   /** It does not track running abilities, so only the dedup window detects their duplicates. */
