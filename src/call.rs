@@ -35,7 +35,7 @@ impl<R> Request<R> {
         }
     }
 
-    request_options!(call: timeout, header, headers, within);
+    request_options!(call: timeout, header, headers, within, idempotent);
 }
 
 impl<R: DeserializeOwned> Future for Request<R> {
@@ -70,7 +70,7 @@ pub struct RawRequest {
 }
 
 impl RawRequest {
-    request_options!(call: timeout, header, headers, within);
+    request_options!(call: timeout, header, headers, within, idempotent);
 }
 
 impl TryFrom<RawRequest> for DetachedCall {

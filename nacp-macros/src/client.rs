@@ -140,12 +140,13 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     };
     let is_job = matches!(method.kind(), Kind::Job { .. });
     let abort = (service.cancels(method) && is_job).then(|| quote!(.abort_on_drop()));
+    let idempotent = method.is_idempotent.then(|| quote!(.idempotent()));
     let arguments = service.arguments(method, Side::Client);
     quote! {
         #attributes #allowed
         #visibility fn #name(&self, #(#parameters),*) -> #nacp::service::#returned {
             #arguments
-            self.0.#send(#wire_name, &__Arguments { #(#values),* }, #(#input)*) #abort
+            self.0.#send(#wire_name, &__Arguments { #(#values),* }, #(#input)*) #abort #idempotent
         }
     }
 }

@@ -36,6 +36,7 @@ use crate::service::Service;
 /// | `#[nacp::service(crate = path)]` | Says where `nacp` is, if it is renamed or re-exported. |
 /// | `#[nacp(name = "stat")]` on a method | Replaces the name after the prefix. |
 /// | `#[nacp(cancel)]` or `#[nacp(cancel = false)]` on a method | Overrides the service's option. |
+/// | `#[nacp(idempotent)]` on a call or a job | Says that running twice is harmless, so that generated clients may repeat it at another process. |
 /// | `#[nacp(sequential)]` on a method | Runs each caller's requests one after another. |
 /// | `#[nacp(resumable)]` on a download | Lets a drain interrupt it, because its clients `resume` it. Implies `cancel`. |
 /// | `#[nacp(at_most = 2)]` on a job or a stream | Limits its concurrency. |

@@ -22,6 +22,7 @@ pub(crate) struct Method {
     pub(crate) result: Type,
     pub(crate) is_sequential: bool,
     pub(crate) is_resumable: bool,
+    pub(crate) is_idempotent: bool,
     /// Overrides the service's option.
     pub(crate) cancels: Option<bool>,
     pub(crate) at_most: Option<Expr>,
@@ -55,6 +56,7 @@ impl Method {
             result,
             is_sequential: false,
             is_resumable: false,
+            is_idempotent: false,
             cancels: None,
             at_most: None,
         };
@@ -75,15 +77,17 @@ impl Method {
             self.is_sequential = true;
         } else if option.path.is_ident("resumable") {
             self.is_resumable = true;
+        } else if option.path.is_ident("idempotent") {
+            self.is_idempotent = true;
         } else if option.path.is_ident("cancel") {
             self.cancels =
                 Some(!option.input.peek(Token![=]) || option.value()?.parse::<LitBool>()?.value);
         } else if option.path.is_ident("at_most") {
             self.at_most = Some(option.value()?.parse()?);
         } else {
-            return Err(
-                option.error("expected `name`, `sequential`, `resumable`, `cancel` or `at_most`")
-            );
+            return Err(option.error(
+                "expected `name`, `idempotent`, `sequential`, `resumable`, `cancel` or `at_most`",
+            ));
         }
         Ok(())
     }
@@ -103,6 +107,8 @@ impl Method {
             "only a download can be `resumable`: take a `Sender`, and no `Receiver`"
         } else if self.is_resumable && self.cancels == Some(false) {
             "a `resumable` method is always cancelled when its client leaves"
+        } else if self.is_idempotent && !matches!(self.kind(), Kind::Call | Kind::Job { .. }) {
+            "only a call or a job can be `idempotent`, since a stream is never repeated"
         } else if self.is_job() && count(Role::AbilityContext) > 0 {
             "a method with a stream is a job: take a `JobContext` instead of the `AbilityContext`"
         } else if self.at_most.is_some() && !self.is_job() {

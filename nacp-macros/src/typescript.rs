@@ -70,6 +70,7 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     });
     let is_deprecated = !select(attributes, &["deprecated"]).is_empty();
     let deprecated = is_deprecated.then(|| quote!(.deprecated()));
+    let idempotent = method.is_idempotent.then(|| quote!(.idempotent()));
     let allow = is_deprecated.then(|| quote!(#[allow(deprecated)]));
     let (conditions, allowed, docs) = (
         select(attributes, &["cfg"]),
@@ -79,7 +80,7 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     quote! {
         #conditions #allowed #allow
         let __service = __service.method(
-            __typescript::Method::new(#name, #wire_name, __typescript::Kind::#kind).error(#error).docs(#docs) #arguments #deprecated
+            __typescript::Method::new(#name, #wire_name, __typescript::Kind::#kind).error(#error).docs(#docs) #arguments #deprecated #idempotent
         );
     }
 }

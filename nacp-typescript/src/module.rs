@@ -149,7 +149,14 @@ impl Signature<'_> {
             self.kind.to_ascii_lowercase(),
             string(&self.method.wire_name),
         );
-        format!("    {}: nacp.{kind}Method(connection, {name}),\n", self.key)
+        let options = match self.method.is_idempotent {
+            true => ", { idempotent: true }",
+            false => "",
+        };
+        format!(
+            "    {}: nacp.{kind}Method(connection, {name}{options}),\n",
+            self.key
+        )
     }
 }
 
@@ -158,6 +165,15 @@ mod tests {
     use super::*;
     use crate::schema::Bytes;
     use crate::service::Shape;
+
+    #[test]
+    fn an_idempotent_method_tells_its_client() {
+        let result = Shape::of::<u8>();
+        let method = Method::new("count", "Shop.count", Kind::Call { result }).idempotent();
+        let printed = module(&[Service::new("Shop").method(method)]);
+        let line = r#"    count: nacp.callMethod(connection, "Shop.count", { idempotent: true }),"#;
+        assert!(printed.lines().any(|it| it == line), "{printed}");
+    }
 
     #[test]
     fn bytes_have_one_type_in_both_directions() {

@@ -44,6 +44,7 @@ pub struct Method {
     pub(crate) wire_name: String,
     pub(crate) docs: String,
     pub(crate) is_deprecated: bool,
+    pub(crate) is_idempotent: bool,
     pub(crate) kind: Kind,
     pub(crate) arguments: Option<Shape>,
     pub(crate) error: Shape,
@@ -57,6 +58,7 @@ impl Method {
             wire_name: wire_name.into(),
             docs: String::new(),
             is_deprecated: false,
+            is_idempotent: false,
             kind,
             arguments: None,
             error: Shape::NEVER,
@@ -78,6 +80,12 @@ impl Method {
     /// Sets its doc comment.
     pub fn docs(mut self, text: impl Into<String>) -> Self {
         self.docs = text.into();
+        self
+    }
+
+    /// Lets its client repeat it at another process.
+    pub const fn idempotent(mut self) -> Self {
+        self.is_idempotent = true;
         self
     }
 

@@ -56,7 +56,7 @@ impl Builder {
         inspected.map_err(StartError::Jobs)
     }
 
-    /// Sets how long the outcome of a keyed job is retained. Default 10 minutes.
+    /// Sets how long the outcome of a keyed job is retained, and so how long a key that has succeeded cannot run again. Default 24 hours.
     ///
     /// A caller that returns later gets [`RequestError::Expired`](crate::RequestError::Expired). After a restart, stored
     /// outcomes can be joined for another full period. That one counts only the time for which the worker runs, and further
@@ -75,7 +75,9 @@ impl Builder {
 
     /// Limits the number of retained outcomes. Default 65,536.
     ///
-    /// Beyond it, the oldest outcome of the caller that has the most is evicted and logged.
+    /// Beyond it, the oldest outcome of the caller that has the most is evicted. If it is a success, its key stays for the rest of
+    /// [`keep_results`](Self::keep_results), and a repeat gets [`RequestError::Expired`](crate::RequestError::Expired). Each user can have
+    /// 2²⁰ such keys, and all together 2²¹.
     pub const fn max_results(mut self, count: usize) -> Self {
         self.jobs.max_results = count;
         self
@@ -102,9 +104,10 @@ impl Builder {
     }
 
     /// Sets how long [`run_any`](crate::NApp::run_any) and [`request_any`](crate::NApp::request_any) wait for an unreachable
-    /// worker before keyed or idempotent work fails over. Default 3 s.
+    /// worker before idempotent work fails over. Default 3 s. Other keyed work that may have started also waits until the worker has
+    /// unregistered, or its grace period has expired.
     ///
-    /// Set it above the time that a worker takes to restart: a longer absence can cause a second run. New keys also wait this
+    /// Set it above the time that a worker takes to restart: new keys wait only so long to learn whether it has them. They also wait this
     /// long after this app has started or reconnected, in case a worker that holds one has not appeared yet.
     pub const fn failover_delay(mut self, delay: Duration) -> Self {
         self.jobs.failover_delay = delay;

@@ -119,14 +119,4 @@ impl Builder {
     pub fn compress(self) -> Self {
         self.config(nacp_link::Config::compress)
     }
-
-    /// Never sends a request to a second process, as when a reconnect reaches another replica behind a proxy, or a restarted server.
-    ///
-    /// By default, a request whose ACK has not arrived is replayed there, and can run twice. With this option it fails with
-    /// [`RequestError::Gone`](crate::RequestError::Gone), and may have run. It is still replayed to the same process, which discards a
-    /// duplicate. Keyed jobs, watches and subscriptions continue as usual.
-    pub const fn at_most_once(mut self) -> Self {
-        self.is_at_most_once = true;
-        self
-    }
 }

@@ -3,7 +3,7 @@
 /// Defines the setters of a builder whose field `job` is an `OutgoingJob`. `balanced` adds those that choose a worker.
 macro_rules! job_options {
     () => {
-        nacp_runtime::request_options!(job: timeout, header, headers, within, max_away);
+        nacp_runtime::request_options!(job: timeout, header, headers, within, max_away, idempotent);
 
         /// Sets a job's idempotency key, of 1 to 256 bytes.
         ///
@@ -14,8 +14,8 @@ macro_rules! job_options {
         /// returns, even after a [`disconnect`](crate::NApp::disconnect). Drop the [handle](crate::Job) to stop resubmitting to a named app.
         ///
         /// A load-balanced request joins the job of any reachable worker that has the key. Otherwise it waits for a slot on the worker
-        /// that the key hashes to, on which independent dispatchers agree. A worker that is unreachable for longer than the
-        /// [failover delay](crate::Builder::failover_delay) can cause a second run, from the start.
+        /// that the key hashes to, on which independent dispatchers agree. A job that may have started stays with an unreachable worker
+        /// until that has unregistered or its grace period has expired, unless it is `idempotent`. It then starts again on another.
         ///
         /// Foreign peers ignore keys and always run the job; see [`is_joined`](crate::Job::is_joined).
         #[doc(alias = "idempotency_key")]
@@ -55,7 +55,7 @@ macro_rules! job_options {
     };
     (balanced) => {
         job_options!();
-        nacp_runtime::request_options!(job: among, fail_fast, idempotent);
+        nacp_runtime::request_options!(job: among, fail_fast);
 
         /// Places the new key of a load-balanced job on any free slot instead of by its hash. Use it only with a single dispatcher:
         /// two that submit a key at the same time could both start it.

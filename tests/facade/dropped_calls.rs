@@ -79,12 +79,12 @@ async fn a_handler_learns_of_a_dropped_call_and_is_not_cut_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_notice_that_arrives_before_the_handler_starts_is_not_lost() {
+async fn a_call_that_is_dropped_before_its_handler_starts_is_skipped() {
     let mut pair = Pair::new(false, |server| server).await;
     let call = pair.caller.request::<()>("server", "poll", &());
     assert_eq!(call.now_or_never(), None);
-    assert_eq!(pair.polls.recv().await, Some(Poll::Started));
-    assert_eq!(within("given_up", pair.polls.recv()).await, Some(GIVEN_UP));
+    pair.caller.health("server").await.unwrap();
+    assert_eq!(pair.polls.recv().now_or_never(), None);
 }
 
 #[tokio::test(start_paused = true)]

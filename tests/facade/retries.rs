@@ -76,6 +76,7 @@ async fn a_job_that_was_aborted_is_not_asked_for_again() -> Outcome {
     let client = net.node("client").start().await?;
     client.connect(target(&worker)).await?;
     let mut job = client.run("worker", "wait", &()).retry(5, PAUSE).await?;
+    until("the start", || started.len() == 1).await;
     job.abort().await?;
     let error = job.response::<()>().await;
     assert!(matches!(error, Err(RequestError::Aborted(_))), "{error:?}");

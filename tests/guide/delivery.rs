@@ -283,19 +283,21 @@ async fn everything_fails_when_the_grace_period_expires() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restarted_worker_receives_only_unacknowledged_calls() {
+async fn a_restarted_worker_receives_no_transmitted_call() {
     let mut pair = Pair::new(16).await;
     let acknowledged = pair.call("hang").await;
     pair.faults.both(Flow::Swallow);
     let [call, signal, ..] = pair.send_everything().await;
     pair.restart_worker().await;
     pair.emit(2).await;
-    assert_eq!(pair.handled(), (1, 0));
+    assert_eq!(pair.handled(), (0, 0));
     assert_eq!(pair.events(), [(2, None)]);
     assert_eq!(pair.job.next().now_or_never(), Some(None));
     assert_eq!(pair.result(), Err(RequestError::Gone(SessionLost)));
-    assert_eq!(outcomes([call]), [Ok(())]);
-    assert_eq!(outcomes([acknowledged, signal]), [Err(SessionLost); 2]);
+    assert_eq!(
+        outcomes([call, acknowledged, signal]),
+        [Err(SessionLost); 3]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -311,9 +313,9 @@ async fn a_lost_ack_causes_no_duplicate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn at_most_once_replays_a_call_only_to_the_same_process() {
+async fn a_transmitted_call_is_replayed_only_to_the_same_process() {
     for (restarts, expected) in [(false, Ok(())), (true, Err(SessionLost))] {
-        let mut pair = Pair::with(16, NApp::builder("caller").at_most_once()).await;
+        let mut pair = Pair::new(16).await;
         pair.faults.down(Flow::Swallow);
         let transmitted = pair.call("count").await;
         pair.disconnect().await;
@@ -329,8 +331,8 @@ async fn at_most_once_replays_a_call_only_to_the_same_process() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn at_most_once_still_resubmits_a_keyed_job() {
-    let mut pair = Pair::with(16, NApp::builder("caller").at_most_once()).await;
+async fn a_keyed_job_reaches_a_restarted_worker() {
+    let mut pair = Pair::new(16).await;
     pair.faults.down(Flow::Swallow);
     let mut job = pair
         .caller
@@ -350,19 +352,45 @@ async fn at_most_once_still_resubmits_a_keyed_job() {
     assert_eq!(job.response::<u32>().await, Ok(42));
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_unacknowledged_call_runs_again_on_a_restarted_worker() {
-    let mut pair = Pair::new(16).await;
-    pair.faults.down(Flow::Swallow);
-    let call = pair.call("count").await;
-    pair.restart_worker().await;
-    assert_eq!(pair.handled(), (2, 0));
-    assert_eq!(outcomes([call]), [Ok(())]);
+#[nacp::service(prefix = "")]
+trait Counter {
+    #[nacp(idempotent)]
+    async fn count(&self) -> Result<(), HandlerError>;
 }
 
 #[tokio::test(start_paused = true)]
-async fn through_a_gateway_only_a_restart_repeats_the_calls_of_two_callers() {
-    for (restarts, runs) in [(false, 2), (true, 4)] {
+async fn an_unacknowledged_call_runs_again_only_if_it_is_idempotent_or_the_policy_is_strict() {
+    for way in ["option", "method", "strict"] {
+        let caller = match way {
+            "strict" => NApp::builder("caller").overflow(nacp::connection::OverflowPolicy::Strict),
+            _ => NApp::builder("caller"),
+        };
+        let mut pair = Pair::with(16, caller).await;
+        pair.faults.down(Flow::Swallow);
+        let (client, request) = (
+            CounterClient::new(&pair.caller, "worker"),
+            pair.caller.request::<()>("worker", "count", &()),
+        );
+        let call = tokio::spawn(async move {
+            match way {
+                "option" => request.idempotent().await.is_ok(),
+                "method" => client.count().await.is_ok(),
+                _ => request.await.is_ok(),
+            }
+        });
+        settle().await;
+        pair.restart_worker().await;
+        assert_eq!(
+            (pair.handled(), call.await.unwrap()),
+            ((2, 0), true),
+            "{way}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn through_a_gateway_neither_a_reconnect_nor_a_restart_repeats_the_calls_of_two_callers() {
+    for (restarts, outcome) in [(false, Ok(())), (true, Err(SessionLost))] {
         let (wire, calls) = (Wire::default(), Arc::default());
         let app = |name| NApp::builder(name).transport(wire.clone());
         let gateway = app("gateway").gateway().listen("gateway");
@@ -396,8 +424,8 @@ async fn through_a_gateway_only_a_restart_repeats_the_calls_of_two_callers() {
         settle().await;
         worker.connect("gateway").await.unwrap();
         settle().await;
-        assert_eq!(calls.load(Ordering::Relaxed), runs);
-        assert_eq!(outcomes(sends), [Ok(()); 2]);
+        assert_eq!(calls.load(Ordering::Relaxed), 2);
+        assert_eq!(outcomes(sends), [outcome; 2]);
     }
 }
 

@@ -142,11 +142,11 @@ async fn a_repeated_abort_waits_120_s_at_most(cluster: &mut Cluster) -> Outcome 
 async fn an_abort_after_a_failover_is_confirmed_by_the_new_holder(
     cluster: &mut Cluster,
 ) -> Outcome {
-    let job = dispatch(&cluster.pair().await, work(1, 60));
+    let job = dispatch(&cluster.pair().await, work(1, 600));
     job.accepted().await?;
     cluster.worker("b").await;
     cluster.crash("a").await;
-    pass(10.0).await;
+    pass(125.0).await;
     assert_eq!(cluster.runs.workers(), ["a", "b"]);
     job.abort().await?;
     assert_stays_aborted(cluster, job).await;

@@ -119,7 +119,8 @@ impl Cluster {
         configure: impl FnOnce(Builder, CancellationToken) -> Builder,
     ) -> NApp {
         let crashed = CancellationToken::new();
-        let mut builder = self.builder(name);
+        // A day of heartbeats would make the tests of retention slow.
+        let mut builder = self.builder(name).keep_results(secs(600));
         if self.has_stores {
             builder = builder.jobs(Mount {
                 disk: self.disk(name),
@@ -225,6 +226,12 @@ pub(crate) fn dispatch(caller: &NApp, work: Work) -> Job {
         .key(key(work.id))
         .start()
         .unwrap()
+}
+
+/// As [`dispatch`], for a job that fails over after the failover delay.
+pub(crate) fn dispatch_idempotent(caller: &NApp, work: Work) -> Job {
+    let request = caller.run_any::<u32>("work", &work).key(key(work.id));
+    request.idempotent().start().unwrap()
 }
 
 /// Returns the outcome of a job on the worker `a`.

@@ -137,7 +137,7 @@ async fn calls_that_expired_or_were_dropped_in_the_queue_are_not_started() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closure_skips_abandoned_calls_only_on_request() {
+async fn a_closure_skips_a_call_whose_caller_has_timed_out() {
     let log = Log::default();
     let nap = async |log: Log, name: String| {
         log.push(name);
@@ -145,21 +145,17 @@ async fn a_closure_skips_abandoned_calls_only_on_request() {
         Out::Ok(())
     };
     let handlers = Handlers::default()
-        .ability("keeps", (log.clone(), nap))
+        .ability("nap", (log.clone(), nap))
         .sequential();
-    let handlers = handlers
-        .ability("skips", (log.clone(), nap))
-        .sequential()
-        .skip_abandoned();
     let client = Client::local(handlers).await.unwrap().with_timeout(ms(10));
-    for name in ["keeps", "keeps", "skips", "skips"] {
+    for name in ["first", "second"] {
         assert_eq!(
-            client.request::<(), HandlerError>(name, name).await,
+            client.request::<(), HandlerError>("nap", name).await,
             Err(RequestError::TimedOut.into())
         );
     }
     sleep(ms(1000)).await;
-    assert_eq!(log.take().await, ["keeps", "skips", "keeps"]);
+    assert_eq!(log.take().await, ["first"]);
 }
 
 // grpc/grpc-java#10624

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use hashbrown::HashMap;
-use nacp_link::{Cause, LinkChange, LinkState, Settlement};
+use nacp_link::{LinkChange, Settlement};
 use nacp_proto::{AppId, RequestKind, Text};
 
 use super::caller::{Caller, Note};
@@ -17,7 +17,7 @@ use crate::config::Config;
 use crate::directory::Directory;
 use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::Io;
-use group::{Context, Group};
+use group::{Context, Group, Task};
 use superseded::Superseded;
 
 /// The other parts of the endpoint that the dispatcher uses.
@@ -131,9 +131,9 @@ impl Dispatcher {
         }
     }
 
-    fn wake(&mut self, app: &AppId, has_unregistered: Option<bool>) {
+    fn wake(&mut self, app: &AppId, change: Option<&LinkChange>) {
         for (id, group) in self.groups.iter_mut() {
-            if group.handle_link(app, has_unregistered) {
+            if group.handle_link(app, change) {
                 self.due.insert(*id);
             }
         }
@@ -160,13 +160,11 @@ impl DispatcherInputs for Dispatcher {
             .entry(id)
             .or_insert_with(|| Group::new(cx, id, kind, name, submission.among.clone()));
         let login = submission.login_or_current(&cx.io.node);
-        let call = cx.caller.create(
-            cx.io,
-            submission,
-            group.waiting() as u64 + 1,
-            placement.is_idempotent,
-        );
-        group.submit(cx, call, key, login, placement);
+        let task = Task::new(key, login, placement, submission.is_idempotent);
+        let call = cx
+            .caller
+            .create(cx.io, submission, group.waiting() as u64 + 1);
+        group.submit(cx, call, task);
         self.by_call.insert(call, id);
         for app in &avoided {
             group.avoid(call, app);
@@ -200,9 +198,7 @@ impl DispatcherInputs for Dispatcher {
     }
 
     fn handle_link(&mut self, change: &LinkChange) {
-        let has_unregistered = change.cause == Cause::Unregistered;
-        let is_known = has_unregistered || change.state == LinkState::Online;
-        self.wake(&change.app, is_known.then_some(has_unregistered));
+        self.wake(&change.app, Some(change));
     }
 
     fn handle_room(&mut self, app: &AppId) {

@@ -21,6 +21,7 @@ use nacp_link::{
 use nacp_proto::{AppId, Text};
 
 use super::caller::CallerInputs;
+use crate::calling::submission::Made;
 use crate::decision::is_transient;
 use crate::effect::{Effect, Outcome};
 use crate::ids::{CallId, HoldId};
@@ -75,9 +76,9 @@ impl HolderInputs for Holder {
         request: &Request,
         token: Token,
         since: Instant,
-        login: Login,
+        made: Made,
     ) -> Result<bool, Refused> {
-        self.add_call(io, request, token, since, login)
+        self.add_call(io, request, token, since, made)
     }
 
     fn cancel_call(&mut self, io: &mut Io, token: Token) {

@@ -8,12 +8,35 @@ use nacp_proto::{AppId, RequestKind};
 use crate::failure;
 use crate::wire::options::JobOptions;
 
+/// How the application has made an ability call.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+#[expect(clippy::exhaustive_structs, reason = "built by the runtime")]
+pub struct Made {
+    /// The node's login at that time.
+    pub login: Login,
+    /// As [`Submission::is_idempotent`].
+    pub is_idempotent: bool,
+}
+
+impl From<Login> for Made {
+    fn from(login: Login) -> Self {
+        let is_idempotent = false;
+        Self {
+            login,
+            is_idempotent,
+        }
+    }
+}
+
 /// A request with its retry policy.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Submission {
     /// The request. Its `limit` covers all attempts.
     pub request: Request,
+    /// Whether running twice is harmless, so that the request may be replayed to another process, and fails over after the failover delay.
+    pub is_idempotent: bool,
     /// How often a failed job is retried.
     pub retries: u32,
     /// The delay before each retry.
@@ -44,6 +67,7 @@ impl Submission {
     pub const fn new(request: Request) -> Self {
         Self {
             request,
+            is_idempotent: false,
             retries: 0,
             retry_delay: Duration::ZERO,
             resumes: false,
@@ -59,17 +83,17 @@ impl Submission {
         }
     }
 
-    /// Gives the job an input and an output stream. Call it last, with the placement if the job will be dispatched.
+    /// Gives the job an input and an output stream. Call it last.
     ///
     /// # Errors
     ///
     /// Returns a refusal unless it is a job that runs at most once.
     #[doc(hidden)]
-    pub fn open_streams(&mut self, placement: Placement) -> Result<(), Answer> {
+    pub fn open_streams(&mut self) -> Result<(), Answer> {
         if self.request.kind != RequestKind::Event {
             return Err(failure::mismatch("only a job can have streams"));
         }
-        if !self.is_single_request() || self.options.is_some() || placement.is_idempotent {
+        if !self.is_single_request() || self.options.is_some() || self.is_idempotent {
             return Err(failure::unrepeatable());
         }
         self.has_streams = true;
@@ -97,8 +121,6 @@ impl Submission {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Placement {
-    /// Whether the work may run twice, and so may fail over. A key implies it.
-    pub is_idempotent: bool,
     /// Whether a keyed job takes any free slot instead of the worker that its key hashes to.
     pub any_slot: bool,
     /// Whether to fail instead of waiting for a worker.

@@ -9,6 +9,7 @@ use nacp_proto::{AppId, MessageId, RequestKind, Text};
 use super::Endpoint;
 use crate::calling::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
 use crate::calling::refusal;
+use crate::calling::submission::Made;
 use crate::calling::submission::Submission;
 use crate::decision::Routing;
 use crate::effect::Outcome;
@@ -139,10 +140,10 @@ impl Endpoint {
         request: &Request,
         token: Token,
     ) -> Result<Option<MessageId>, Refused> {
-        self.request_as(now, since, self.io.node.login(), request, token)
+        self.request_as(now, since, self.io.node.login().into(), request, token)
     }
 
-    /// As [`request`](Self::request), for a call that the application has made during this [login](nacp_link::Node::login).
+    /// As [`request`](Self::request), for a call that may be idempotent, or made during an earlier [login](nacp_link::Node::login).
     ///
     /// # Errors
     ///
@@ -153,19 +154,16 @@ impl Endpoint {
         &mut self,
         now: Instant,
         since: Instant,
-        login: Login,
+        made: Made,
         request: &Request,
         token: Token,
     ) -> Result<Option<MessageId>, Refused> {
         if self.holder.is_some()
-            && let Some(held) = self.request_under_hold(now, since, login, request, token)
+            && let Some(held) = self.request_under_hold(now, since, made, request, token)
         {
             return held.map(|()| None);
         }
-        self.io
-            .node
-            .request_as(now, login, request, token)
-            .map(Some)
+        self.io.send_call(now, made, request, token).map(Some)
     }
 
     /// As [`Node::abandon_call`](nacp_link::Node::abandon_call), with what [`request`](Self::request) has returned.
@@ -243,14 +241,14 @@ impl Endpoint {
         &mut self,
         now: Instant,
         since: Instant,
-        login: Login,
+        made: Made,
         request: &Request,
         token: Token,
     ) -> Option<Result<(), Refused>> {
         let holder = following(&mut self.holder, &self.io, &request.to)
             .filter(|_| request.kind == RequestKind::Ability)?;
         self.io.now = self.io.now.max(now);
-        let called = holder.call(&mut self.io, request, token, since, login);
+        let called = holder.call(&mut self.io, request, token, since, made);
         Some(called.map(|is_held| self.is_dirty |= is_held))
     }
 

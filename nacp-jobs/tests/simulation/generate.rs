@@ -32,6 +32,22 @@ pub(crate) fn backoff(seed: u64) -> Scenario {
     with(seed, faults, redial)
 }
 
+/// Returns a [`scenario`] whose workers retain only their newest outcome, and in which each key is repeated later.
+pub(crate) fn eviction(seed: u64) -> Scenario {
+    let (mut scenario, rng) = (scenario(seed), &mut Rng::new(!seed));
+    scenario.cluster.config.max_result_bytes = 0;
+    for call in scenario.calls.clone() {
+        if scenario.works[call.work].key.is_some() && scenario.faults != Faults::Poison {
+            let submit = Action::Call(scenario.calls.len(), Command::Submit);
+            let at = rng.range(3000..=15_000);
+            scenario.actions.push((at, call.caller, submit));
+            scenario.calls.push(call);
+        }
+    }
+    scenario.actions.sort_by_key(|(at, ..)| *at);
+    scenario
+}
+
 fn with(seed: u64, faults: Faults, redial: Redial) -> Scenario {
     let rng = &mut Rng::new(seed);
     let mut scenario = Scenario {
@@ -222,12 +238,10 @@ pub(crate) fn delay(rng: &mut Rng) -> u64 {
 
 fn call(rng: &mut Rng, cluster: &Cluster) -> Call {
     let mut placement = Placement::default();
-    (
-        placement.is_idempotent,
-        placement.any_slot,
-        placement.now_or_never,
-    ) = (rng.one_in(2), rng.one_in(5), rng.one_in(16));
+    let is_idempotent = rng.one_in(2);
+    (placement.any_slot, placement.now_or_never) = (rng.one_in(5), rng.one_in(16));
     Call {
+        is_idempotent,
         caller: rng.pick(cluster.callers),
         placement,
         retries: rng.pick(&[0, 0, 1, 3]),

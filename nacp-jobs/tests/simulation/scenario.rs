@@ -109,6 +109,11 @@ impl Cluster {
         jobs.any(|job| job.name == TICK)
     }
 
+    /// Returns whether a worker retains only its newest outcome.
+    pub(crate) const fn evicts(&self) -> bool {
+        self.config.max_result_bytes == 0
+    }
+
     pub(crate) fn retention(&self) -> u64 {
         self.config.keep_results.as_millis() as u64
     }
@@ -167,6 +172,7 @@ pub(crate) struct Call {
     /// `None` to dispatch it.
     pub(crate) worker: Option<Host>,
     pub(crate) placement: Placement,
+    pub(crate) is_idempotent: bool,
     /// Whether it uses `NApp.join`.
     pub(crate) is_join: bool,
     pub(crate) retries: u32,
@@ -264,6 +270,8 @@ pub(crate) enum Action {
         name: &'static str,
         action: BulkAction,
     },
+    /// As a worker's operator, deletes a key.
+    Delete(Key),
     /// Changes the priority of a batch.
     Prioritize(i32),
     /// Lasts until the other actions have ended.

@@ -32,6 +32,20 @@ impl Link {
         token: Token,
         out: &mut Out,
     ) -> Result<MessageId, Refused> {
+        let id = self.enqueue_request(request, token, out)?;
+        if request.key.is_none() && !self.cx.config.is_strict() {
+            self.set_at_most_once(&id, true);
+        }
+        Ok(id)
+    }
+
+    #[inline]
+    fn enqueue_request(
+        &mut self,
+        request: &Request,
+        token: Token,
+        out: &mut Out,
+    ) -> Result<MessageId, Refused> {
         self.cx.accepts_sends()?;
         let call = Waiter {
             kind: match request.kind {
@@ -57,8 +71,8 @@ impl Link {
         self.call(body, Rank::Usual, call, out)
     }
 
-    pub(crate) fn set_at_most_once(&mut self, id: &MessageId) {
-        self.outbound.set_at_most_once(id);
+    pub(crate) fn set_at_most_once(&mut self, id: &MessageId, is_at_most_once: bool) {
+        self.outbound.set_at_most_once(id, is_at_most_once);
     }
 
     pub(crate) fn signal(

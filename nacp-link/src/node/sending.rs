@@ -99,6 +99,10 @@ impl Node {
     /// When its timeout expires, a request is neither sent nor replayed any more. If it was already sent it may still
     /// be handled, and its response is discarded.
     ///
+    /// Once transmitted, it is replayed only to the session that may have received it (specification, 11.3). At any other it settles as
+    /// [`Undelivered::SessionLost`], with its queued signals, and may have run. The exceptions are a request with a key, one that is
+    /// [idempotent](Self::set_idempotent), and every request under [`Strict`](crate::OverflowPolicy::Strict).
+    ///
     /// # Errors
     /// [`Refused`] if it was not queued. Its token then never settles.
     #[inline]
@@ -129,13 +133,7 @@ impl Node {
         if !(request.kind == RequestKind::Ability && request.target.starts_with(BUILT_IN)) {
             self.check_addressable(link)?;
         }
-        self.send(link, |link, out| {
-            let id = link.request(request, token, out)?;
-            if out.sends_at_most_once {
-                link.set_at_most_once(&id);
-            }
-            Ok(id)
-        })
+        self.send(link, |link, out| link.request(request, token, out))
     }
 
     /// Cancels a request or signal like a timeout, but without settling its token. Unknown ids are ignored.
@@ -171,22 +169,19 @@ impl Node {
         }
     }
 
-    /// Keeps a request from being replayed to a restarted app, whose previous process may have handled it without sending an
-    /// ACK. If it has been transmitted by then, it ends `session-lost` instead. Unknown ids are ignored.
+    /// Keeps a request from being replayed to a restarted app, even if it has a key or the policy is
+    /// [`Strict`](crate::OverflowPolicy::Strict). Unknown ids are ignored.
     pub fn set_at_most_once(&mut self, to: &AppId, id: &MessageId) {
         if let Some((_, link)) = self.links.find_mut(to) {
-            link.set_at_most_once(id);
+            link.set_at_most_once(id, true);
         }
     }
 
-    /// Applies [`set_at_most_once`](Self::set_at_most_once) to every later [`request`](Self::request), so that none starts in
-    /// two processes that share an app id, as replicas behind a proxy do (specification, 11.3).
-    ///
-    /// A transmitted request is still replayed to the session that may have received it. At any other it settles as
-    /// [`Undelivered::SessionLost`] without [`Event::Unstarted`](crate::Event::Unstarted), since it may have run. Its queued signals fail with it. A
-    /// request that was never transmitted goes to the new session.
-    pub const fn enable_at_most_once(&mut self) {
-        self.out.sends_at_most_once = true;
+    /// Lets a request be replayed to a restarted app or another replica, where it may run a second time. Unknown ids are ignored.
+    pub fn set_idempotent(&mut self, to: &AppId, id: &MessageId) {
+        if let Some((_, link)) = self.links.find_mut(to) {
+            link.set_at_most_once(id, false);
+        }
     }
 
     /// Removes a request that was never submitted, without settling its token. Otherwise returns `false` and changes

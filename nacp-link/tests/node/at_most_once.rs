@@ -1,6 +1,6 @@
 //! Requests that must not start in two instances or sessions (specification, 11.3).
 
-use nacp_link::{Event, Settlement, Token, Undelivered};
+use nacp_link::{Event, OverflowPolicy, Settlement, Token, Undelivered};
 use nacp_proto::{Body, MessageId, Payload, PeerInfo, Response, Signal};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, Intake, World, app, quiet, secs};
 use serde_json::json;
@@ -11,7 +11,6 @@ const SENTINEL: &str = "subscribe nacp:sentinel:";
 
 fn world() -> World {
     let mut world = World::with([quiet("b")]);
-    world.node(0).enable_at_most_once();
     world.node(0).report_unstarted();
     world
 }
@@ -130,20 +129,28 @@ fn signals_fail_with_their_request() {
 }
 
 #[test]
-fn a_request_does_not_run_again_at_a_successor_behind_a_gateway() {
-    for (is_enabled, outcome, handled) in [
-        (false, "pending", &["hello", "once", "once", "later"][..]),
-        (true, "session-lost", &["hello", "once", "later"]),
+fn a_request_runs_again_at_a_successor_only_if_it_is_idempotent_or_the_policy_is_strict() {
+    let twice = &["hello", "once", "once", "later"][..];
+    for (policy, is_idempotent, outcome, handled) in [
+        (
+            OverflowPolicy::default(),
+            false,
+            "session-lost",
+            &["hello", "once", "later"][..],
+        ),
+        (OverflowPolicy::default(), true, "pending", twice),
+        (OverflowPolicy::Strict, false, "pending", twice),
     ] {
-        let mut world = World::with([quiet("a"), quiet("z"), quiet("g").is_gateway(true)]);
-        if is_enabled {
-            world.node(0).enable_at_most_once();
-        }
+        let caller = quiet("a").overflow(policy);
+        let mut world = World::with([caller, quiet("z"), quiet("g").is_gateway(true)]);
         let (_, far) = (world.link(0, 2), world.link(1, 2));
         world.signal(0, "z", "hello");
         world.run();
         world.hold(far, DIALLER);
-        let once = world.request(0, "z", "once");
+        let once = match is_idempotent {
+            true => world.request_idempotent(0, "z", "once"),
+            false => world.request(0, "z", "once"),
+        };
         world.run();
         assert_eq!(world.handled(1), ["hello", "once"]);
         world.cut(far);
@@ -179,13 +186,12 @@ fn a_foreign_app_gets_a_request_again_only_if_it_has_kept_the_sentinel() {
 }
 
 #[test]
-fn a_foreign_app_that_has_confirmed_no_sentinel_gets_no_marked_request_again() {
+fn a_foreign_app_that_has_confirmed_no_sentinel_gets_only_idempotent_requests_again() {
     let mut world = World::with([quiet("b")]);
     let hand = world.foreign(0, "a");
     let (once, id) = world.start(0, "a", "once");
-    world.node(0).set_at_most_once(&app("a"), &id);
     let signal = pause(&mut world, &id);
-    let repeatable = world.request(0, "a", "repeatable");
+    let repeatable = world.request_idempotent(0, "a", "repeatable");
     world.run();
     let hand = back(&mut world, &hand);
     assert_eq!(requests(&world, &hand), ["request repeatable"]);
@@ -205,7 +211,6 @@ fn a_sentinel_vouches_for_no_request_that_was_transmitted_before_it() {
     };
     let config = quiet("b").heartbeat_interval(Some(secs(30)));
     let mut world = World::with([config.ack_timeout(secs(60))]);
-    world.node(0).enable_at_most_once();
     let gateway = world.chosen(0, "g", true);
     let z = Hand {
         app: app("z"),

@@ -251,7 +251,7 @@ fn deferred_acks_neither_stall_nor_refuse_calls_under_small_limits() {
 fn a_record_is_re_encoded_for_an_older_app() {
     let (mut world, _) = pair(quiet("b"), Serve::Echo);
     world.hold(0, DIALLER);
-    let token = world.request(0, "b", "r1");
+    let token = world.request_idempotent(0, "b", "r1");
     world.run();
     world.restart(1, quiet("b"), [9; 32]);
     world.run();

@@ -185,7 +185,7 @@ fn sentinels_do_not_show() {
 fn another_program_under_the_name_is_another_instance() {
     let (mut world, hand, acked) = start();
     hand.ack_all(&mut world, false);
-    let waiting = world.request(0, "a", "r1");
+    let waiting = world.request_idempotent(0, "a", "r1");
     world.run();
     hand.hang_up(&mut world);
     world.run();

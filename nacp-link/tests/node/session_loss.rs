@@ -24,7 +24,10 @@ fn full() -> (World, Hand, Vec<(&'static str, nacp_link::Token)>) {
     hand.respond(&mut world, "subscribe old", "fine");
     world.run();
     hand.ack_all(&mut world, false);
-    let accepted = [world.signal(0, "a", "s1"), world.request(0, "a", "r1")];
+    let accepted = [
+        world.signal(0, "a", "s1"),
+        world.request_idempotent(0, "a", "r1"),
+    ];
     world.run();
     world.set_intake(hand.wire, ACCEPTOR, Intake::Stalled);
     let now = world.now();
@@ -38,7 +41,7 @@ fn full() -> (World, Hand, Vec<(&'static str, nacp_link::Token)>) {
         ("accepted call", accepted[1]),
         ("signal for the acked call", for_acked),
         ("signal", world.signal(0, "a", "s2")),
-        ("call", world.request(0, "a", "r2")),
+        ("call", world.request_idempotent(0, "a", "r2")),
         ("answer", world.answer(0, "theirs")),
     ];
     world.run();

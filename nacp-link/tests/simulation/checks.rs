@@ -73,8 +73,8 @@ pub(crate) struct Checks {
     pub(crate) failure: Option<String>,
     /// All is well again: every call must succeed.
     pub(crate) is_strict: bool,
-    /// No request may start in two lives. In one life, none ever starts twice, whatever its sessions.
-    pub(crate) is_at_most_once: bool,
+    /// Whether a request may start in two lives. In one life, none ever starts twice, whatever its sessions.
+    pub(crate) may_repeat: bool,
 }
 
 impl Checks {
@@ -143,7 +143,7 @@ impl Checks {
         *latest = number.max(*latest);
         if is_repeat {
             self.fail("handled twice", &text);
-        } else if is_second_start && self.is_at_most_once {
+        } else if is_second_start && !self.may_repeat {
             self.fail("an at-most-once request starts twice", &text);
         } else if is_answered {
             self.fail("handled again after its answer", &text);

@@ -240,7 +240,7 @@ impl Plan {
         self.seed % 5 == 2
     }
 
-    /// Whether every node sends its requests at most once.
+    /// Whether no request is marked as idempotent.
     pub(crate) const fn is_at_most_once(&self) -> bool {
         matches!(self.seed % 11, 7 | 8)
     }

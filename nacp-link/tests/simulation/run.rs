@@ -433,10 +433,6 @@ impl Run {
         let wanted = Interest::message(MessageReport::SignalError)
             .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
-        if self.plan.is_at_most_once() {
-            self.world.node(host).enable_at_most_once();
-            self.checks.is_at_most_once = true;
-        }
         // Any restart may be an upgrade or a rollback.
         let is_older = self.plan.has_older && self.random(host, 4).is_zero();
         self.world.sites[host].is_older = is_older;
@@ -577,6 +573,8 @@ impl Run {
         let kind = Kind::Request { work, items };
         // A header keeps a call out of the compact envelope.
         let has_header = self.checks.sent.len() % 4 == 3;
+        let is_idempotent = !self.plan.is_at_most_once();
+        self.checks.may_repeat = is_idempotent;
         self.send(from, to, kind, |world, label| {
             let request = Request {
                 to: app(name(to)),
@@ -591,7 +589,11 @@ impl Run {
                 key: None,
                 headers: Headers::from_iter(has_header.then(|| ("trace".into(), "1".into()))),
             };
-            world.call(from, request)
+            let token = world.call(from, request);
+            if is_idempotent {
+                world.set_idempotent(from, name(to), token);
+            }
+            token
         });
     }
 

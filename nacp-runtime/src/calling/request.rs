@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use nacp_link::{Login, Refused, Request, Settlement};
+use nacp_jobs::Made;
+use nacp_link::{Refused, Request, Settlement};
 use nacp_proto::{AppId, MessageId};
 
 use crate::driver::{Driver, Flush, State};
@@ -27,7 +28,7 @@ impl Driver {
     #[inline]
     pub(crate) fn try_request(
         self: &Arc<Self>,
-        login: Login,
+        made: Made,
         request: &Request,
     ) -> Result<QueuedRequest, Refused> {
         let send = |state: &mut State, now| {
@@ -35,7 +36,7 @@ impl Driver {
                 return Err(Refused::Full);
             }
             let sent = state.send_awaited(|endpoint, token| {
-                endpoint.request_as(now, now, login, request, token)
+                endpoint.request_as(now, now, made, request, token)
             });
             sent.map_err(|refused| {
                 state

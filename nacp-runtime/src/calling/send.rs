@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{Either, pending, select};
 use nacp_jobs::Endpoint;
-use nacp_link::{LinkState, Login, Refused, Request, Settlement, Token, Undelivered};
+use nacp_link::{LinkState, Refused, Request, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 use tokio::task::coop::unconstrained;
 
@@ -21,19 +21,19 @@ impl Driver {
     ///
     /// Cancelling withdraws the request unless it has been transmitted.
     pub async fn request(self: &Arc<Self>, request: Request) -> Settlement {
-        self.request_as(self.login(), request).await
+        self.request_as(self.login().into(), request).await
     }
 
     pub(crate) async fn request_as(
         self: &Arc<Self>,
-        login: Login,
+        made: nacp_jobs::Made,
         mut request: Request,
     ) -> Settlement {
         let (to, since, limit) = (request.to.clone(), now(), request.limit);
         let sending = self.send_within(&to, since, limit, false, move |state, now, limit| {
             request.limit = limit;
             state.send_awaited(|endpoint, token| {
-                endpoint.request_as(now, since, login, &request, token)
+                endpoint.request_as(now, since, made, &request, token)
             })
         });
         match sending.await {

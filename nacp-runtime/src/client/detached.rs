@@ -16,7 +16,7 @@ use crate::{Driver, RequestError};
 /// An unsent ability call as plain data, which refers to no client and no app. A queue such as `nacp-spool` stores it.
 ///
 /// Make one with `try_from` from a call that has not been polled. That fails as the call would, and refuses a job, a key, `within`
-/// and `fail_fast`, which have no meaning for a call that is sent later. `idempotent` is not kept.
+/// and `fail_fast`, which have no meaning for a call that is sent later.
 #[derive(Clone, PartialEq)]
 #[non_exhaustive]
 pub struct DetachedCall {
@@ -98,6 +98,8 @@ impl DetachedCall {
         }
         outgoing.set_headers(self.headers);
         (outgoing.timeout, outgoing.login) = (self.timeout, login);
+        // Its queue would repeat it anyway. The link's replay keeps the order, and finds a call that crashes its app.
+        outgoing.is_idempotent = outgoing.route.balancer.is_none();
         outgoing.into()
     }
 }

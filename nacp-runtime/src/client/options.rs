@@ -81,10 +81,12 @@ macro_rules! request_options {
         }
     };
     (@idempotent $field:ident) => {
-        /// Declares that running twice is harmless, so that a load-balanced request fails over after the app's `failover_delay`, up
-        /// to its `max_attempts`. A request to a named app never fails over.
+        /// Declares that running twice is harmless. If no ACK has arrived, the request is then also replayed to a server that has
+        /// restarted, or to another replica. A load-balanced one fails over after the app's `failover_delay`, up to its `max_attempts`.
+        ///
+        /// Without this, a request that may have started at one process fails with `Gone` instead of reaching a second.
         pub const fn idempotent(mut self) -> Self {
-            self.$field.outgoing.placement.is_idempotent = true;
+            self.$field.outgoing.is_idempotent = true;
             self
         }
     };

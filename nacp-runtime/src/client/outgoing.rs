@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, mem};
 
-use nacp_jobs::{Failure, Placement, Submission};
+use nacp_jobs::{Failure, Made, Placement, Submission};
 use nacp_link::{Login, Request};
 use nacp_proto::{
     AppId, AppIdError, Headers, MAX_HEADERS, Payload, PayloadError, RequestKind, Text, headers_len,
@@ -38,6 +38,8 @@ pub struct Outgoing {
     pub headers: Vec<(String, String)>,
     /// The handler whose deadline and cancellation it inherits.
     pub parent: Option<Invocation>,
+    /// Whether running twice is harmless.
+    pub is_idempotent: bool,
     /// How a worker is chosen. A request to a named app is refused if this asks for a choice.
     pub placement: Placement,
 }
@@ -102,6 +104,7 @@ impl Outgoing {
             timeout: None,
             headers: Vec::new(),
             parent: None,
+            is_idempotent: false,
             placement: Placement::default(),
         }
     }
@@ -232,9 +235,17 @@ impl Outgoing {
         self.timeout.take().or(default)
     }
 
+    #[inline]
+    pub(super) const fn made(&self) -> Made {
+        Made {
+            login: self.login,
+            is_idempotent: self.is_idempotent,
+        }
+    }
+
     pub(super) fn submission(&self, request: Request) -> Submission {
         let mut submission = Submission::new(request);
-        submission.login = Some(self.login);
+        (submission.login, submission.is_idempotent) = (Some(self.login), self.is_idempotent);
         submission.among = self.among.as_deref().cloned().and_then(Result::ok);
         submission
     }
@@ -269,13 +280,9 @@ impl Outgoing {
     }
 
     fn check_placement(&self) -> Result<(), RequestError> {
-        // `idempotent` only grants a permission, so it is harmless where nothing fails over.
-        let mut placement = self.placement;
-        placement.is_idempotent = false;
         match (self.among.as_deref(), self.route.balancer) {
             (Some(Err(error)), _) => Err((*error).into()),
             (_, Some(_)) => Ok(()),
-            (None, None) if placement == Placement::default() => Ok(()),
             (_, None) => Err(unsupported(
                 "this request names its app, so it cannot have load-balancing options: use an `any` client",
             )),

@@ -110,7 +110,7 @@ impl Stage {
         if outgoing.parent.is_some() || outgoing.route.balancer.is_some() {
             return Self::waiting(outgoing, request);
         }
-        match outgoing.route.driver.try_request(outgoing.login, request) {
+        match outgoing.route.driver.try_request(outgoing.made(), request) {
             Ok(queued) => Self::Queued(queued),
             Err(Refused::Full) => Self::waiting(outgoing, request),
             Err(Refused::Undelivered(reason)) => {
@@ -138,14 +138,14 @@ impl Stage {
 
     fn call(outgoing: &Outgoing, request: &Request) -> BoxedCall {
         let (driver, request) = (Arc::clone(&outgoing.route.driver), request.clone());
-        let (parent, login) = (outgoing.parent.clone(), outgoing.login);
+        let (parent, made) = (outgoing.parent.clone(), outgoing.made());
         if let Some(Balancer { call, .. }) = outgoing.route.balancer {
             let call = call(&driver, outgoing.submission(request), outgoing.placement);
             return Box::pin(async move { unless_abandoned(parent.as_ref(), call).await? });
         }
         Box::pin(async move {
             let to = request.to.clone();
-            let call = pin!(driver.request_as(login, request));
+            let call = pin!(driver.request_as(made, request));
             driver.result_of(&to, unless_abandoned(parent.as_ref(), call).await?)
         })
     }

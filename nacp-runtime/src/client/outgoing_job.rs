@@ -103,7 +103,7 @@ impl OutgoingJob {
 
     pub(super) fn take_with_streams(&mut self) -> Result<Submission, RequestError> {
         let mut submission = self.take_submission()?;
-        let opened = submission.open_streams(self.outgoing.placement);
+        let opened = submission.open_streams();
         opened.map_err(Rejection::of)?;
         Ok(submission)
     }
@@ -137,7 +137,7 @@ impl OutgoingJob {
                 "only a job can have retries, parts or an offline timeout",
             ));
         }
-        let may_fail_over = self.key.is_some() || self.outgoing.placement.is_idempotent;
+        let may_fail_over = self.key.is_some() || self.outgoing.is_idempotent;
         if self.max_away.is_some() && may_fail_over && self.outgoing.route.balancer.is_some() {
             return Err(unsupported(
                 "a job that fails over cannot have an offline timeout: use `timeout`",

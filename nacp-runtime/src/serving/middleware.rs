@@ -98,12 +98,12 @@ impl Incoming {
         }
     }
 
-    /// Completes if the caller gives up before a handler that skips such requests has started, as a service's do. Returns the error
+    /// Completes if the caller gives up before the handler has started, which it then never does. Returns the error
     /// for that. Middleware that queues requests can select on it. It is cancel safe.
     pub async fn skipped(&self) -> HandlerError {
         self.invocation.abandoned().await;
         let run = &self.invocation.run;
-        if !self.chain.skips_abandoned || !run.is_abandoned() || run.gate.is_entered() {
+        if !run.is_abandoned() || run.gate.is_entered() {
             return std::future::pending().await;
         }
         HandlerError::of(skipped())
@@ -215,7 +215,6 @@ pub(super) struct Chain {
     pub(crate) middleware: Vec<Middleware>,
     pub(crate) handler: Arc<dyn Wrappable>,
     pub(crate) kind: HandlerKind,
-    pub(super) skips_abandoned: bool,
 }
 
 impl Chain {
@@ -229,7 +228,7 @@ impl Chain {
 
     async fn handle(&self, invocation: Invocation, argument: Payload) -> Answer {
         // Middleware may have queued the request.
-        if self.skips_abandoned && invocation.run.is_abandoned() {
+        if invocation.run.is_abandoned() {
             return skipped();
         }
         let run = Arc::clone(&invocation.run);

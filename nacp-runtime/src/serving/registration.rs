@@ -29,9 +29,7 @@ pub struct Registration {
     pub shared_slots: Option<(Text, usize)>,
     /// Which streams a job's handler takes from its [`Invocation`](crate::Invocation::streams). Default `None`.
     pub streaming: Option<Streaming>,
-    /// Whether a request is not started if its caller has given up by then. Default `false`.
-    pub skips_abandoned: bool,
-    /// Whether the handler is also dropped if its caller gives up later, unless the job has a key. That of a watch or a resumable
+    /// Whether the handler is dropped if its caller gives up, unless the job has a key. That of a watch or a resumable
     /// download always is. Default `false`.
     pub cancels_abandoned: bool,
     /// Runs around the handler, the outermost first.
@@ -48,7 +46,6 @@ impl Registration {
             is_sequential: false,
             shared_slots: None,
             streaming: None,
-            skips_abandoned: false,
             cancels_abandoned: false,
             middleware: Vec::new(),
             handler: Arc::new(Timed::new(handler)),
@@ -73,12 +70,11 @@ impl Registration {
         }
     }
 
-    /// Adds only the wrappers that are asked for, from the inside out. `outer` is the app's middleware.
+    /// Adds the wrappers that it needs, from the inside out. `outer` is the app's middleware.
     fn wrapped(&self, outer: &[Middleware]) -> SharedHandler<Driver> {
         let middleware = [outer, &self.middleware].concat();
         let mut inner = Arc::clone(&self.handler);
         let has_streams = self.streaming.is_some();
-        let skips_abandoned = self.skips_abandoned || self.is_cancellable();
         if self.is_cancellable() {
             inner = Arc::new(Timed::new(Cancelling {
                 handler: inner,
@@ -94,12 +90,9 @@ impl Registration {
                 middleware,
                 handler: inner,
                 kind: self.handler_kind(),
-                skips_abandoned,
             }),
         };
-        if skips_abandoned {
-            handler = Arc::new(SkipAbandoned(handler));
-        }
+        handler = Arc::new(SkipAbandoned(handler));
         if self.is_sequential {
             handler = Arc::new(Sequential::new(handler));
         }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_jobs::{CallId, Effect, Endpoint, Placement, Streaming, Submission};
+use nacp_jobs::{CallId, Effect, Endpoint, Streaming, Submission};
 use nacp_link::{
     Config, Event, LinkState, Node, OPEN_STREAMS, Origin, PeerId, Request, Requested, Source,
     Token, Transmit,
@@ -111,7 +111,7 @@ impl StreamPeer {
     /// Has the endpoint open streams at the node.
     pub fn submit(&mut self) -> Option<CallId> {
         let mut submission = Submission::new(job(&self.node, "duplex", Payload::null()));
-        submission.open_streams(Placement::default()).unwrap();
+        submission.open_streams().unwrap();
         self.endpoint.submit(self.now, &submission).ok()
     }
 

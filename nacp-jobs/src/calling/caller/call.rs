@@ -128,6 +128,7 @@ impl Call {
             streams: Streams::NotBegun,
             repeat: match request.key {
                 Some(_) => Repeat::Keyed,
+                None if submission.is_idempotent => Repeat::Idempotent,
                 None => Repeat::Unsafe,
             },
             deadlines: Deadlines {
@@ -166,7 +167,7 @@ impl Call {
         self.is_dispatched() && io.is_online(to) && !io.may_offer(to, target)
     }
 
-    /// Returns whether the link must not replay the request to another instance of the worker.
+    /// Returns whether the link must not replay the request to another instance of the worker, under any overflow policy.
     pub(super) fn is_at_most_once(&self) -> bool {
         self.is_dispatched() && self.repeat == Repeat::Unsafe
     }
@@ -242,6 +243,8 @@ impl Call {
         })?;
         if self.is_at_most_once() || self.submission.has_streams {
             io.node.set_at_most_once(&request.to, &sent.0);
+        } else if self.repeat == Repeat::Idempotent {
+            io.node.set_idempotent(&request.to, &sent.0);
         }
         self.signals.forget_delivered();
         self.parts.begin(self.has_key(), self.first.is_some());

@@ -12,19 +12,18 @@ mod task;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use nacp_link::Login;
 use nacp_proto::{AppId, RequestKind, Text};
 
 use super::hash;
 use super::superseded::Superseded;
 use crate::calling::caller::Caller;
-use crate::calling::submission::Placement;
 use crate::config::Config;
 use crate::directory::Directory;
 use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::{Alarm, Io, Timer, after};
 use candidate::Candidate;
-use task::{Attempt, Task};
+use task::Attempt;
+pub(super) use task::Task;
 
 /// The delays before offering work again after a refusal.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -127,25 +126,8 @@ impl Group {
         }
     }
 
-    pub(super) fn submit(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: CallId,
-        key: Option<Text>,
-        login: Login,
-        placement: Placement,
-    ) {
-        let hash = key.as_deref().map_or(0, hash::of);
-        self.tasks.insert(
-            id,
-            Box::new(Task {
-                key,
-                login,
-                hash,
-                placement,
-                ..Task::default()
-            }),
-        );
+    pub(super) fn submit(&mut self, cx: &mut Context<'_>, id: CallId, task: Task) {
+        self.tasks.insert(id, Box::new(task));
         self.enqueue(cx, id);
     }
 

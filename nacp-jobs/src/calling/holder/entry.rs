@@ -8,6 +8,7 @@ use nacp_proto::{AppId, MessageId, Text};
 use super::queues::Queues;
 use super::terms::{Limit, Terms};
 use crate::calling::caller::CallerInputs;
+use crate::calling::submission::Made;
 use crate::failure::Failure;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, Timer};
@@ -34,7 +35,7 @@ pub(super) enum Kind {
         /// The link forgets a request at its ACK.
         request: Request,
         id: Option<MessageId>,
-        login: Login,
+        made: Made,
     },
     /// The caller has the request, and says when it has returned.
     Job {
@@ -131,11 +132,11 @@ impl Entry {
         token: Token,
     ) -> Result<(), Refused> {
         match &mut self.kind {
-            Kind::Call { request, id, login } => {
+            Kind::Call { request, id, made } => {
                 if let Limit::Timeout(at) = self.terms.limit {
                     request.limit = Some(at.saturating_duration_since(io.now));
                 }
-                *id = Some(io.node.request_as(io.now, *login, request, token)?);
+                *id = Some(io.send_call(io.now, *made, request, token)?);
             }
             Kind::Job { call, .. } => caller.map_or(Ok(()), |it| it.send_held(io, *call))?,
             Kind::Subscription(it) => {

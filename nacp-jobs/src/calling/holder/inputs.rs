@@ -9,6 +9,7 @@ use nacp_proto::{AppId, Text};
 use super::Holder;
 use super::holds::Holds;
 use crate::calling::caller::CallerInputs;
+use crate::calling::submission::Made;
 use crate::ids::HoldId;
 use crate::io::Io;
 
@@ -33,7 +34,7 @@ pub(crate) trait HolderInputs: Debug + Send + Sync {
         request: &Request,
         token: Token,
         since: Instant,
-        login: Login,
+        made: Made,
     ) -> Result<bool, Refused>;
 
     fn cancel_call(&mut self, io: &mut Io, token: Token);

@@ -9,6 +9,7 @@ use super::entry::{Entry, Kind, Subscription};
 use super::terms::{Limit, Terms};
 use super::{Holder, stream_of};
 use crate::calling::caller::Caller;
+use crate::calling::submission::Made;
 use crate::calling::submission::Submission;
 use crate::decision::Routing;
 use crate::ids::CallId;
@@ -21,14 +22,14 @@ impl Holder {
         request: &Request,
         token: Token,
         since: Instant,
-        login: Login,
+        made: Made,
     ) -> Result<bool, Refused> {
         let (to, terms) = (&request.to, Terms::of(io, request, since));
         let id = self.send(io, to, terms, |io| {
-            io.node.request_as(io.now, login, request, token)
+            io.send_call(io.now, made, request, token)
         })?;
         let (is_held, request) = (id.is_none(), request.clone());
-        let entry = Entry::new(io, to, Kind::Call { request, id, login }, terms);
+        let entry = Entry::new(io, to, Kind::Call { request, id, made }, terms);
         self.insert(io, token, entry, is_held);
         Ok(is_held)
     }

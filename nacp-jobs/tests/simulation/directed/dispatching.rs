@@ -182,7 +182,7 @@ fn an_abort_without_a_key_stays_pending_when_the_link_is_dropped_before_a_failov
         ..work(0)
     };
     let mut call = dispatched();
-    call.placement.is_idempotent = true;
+    call.is_idempotent = true;
     scenario.submit(4000, call);
     scenario.at(5000, CALLER, isolate(10_000));
     scenario.at(5100, CALLER, Action::Call(0, Command::Abort));
@@ -190,6 +190,50 @@ fn an_abort_without_a_key_stays_pending_when_the_link_is_dropped_before_a_failov
     assert_eq!(world.finished(0), (6000, Reply::error("aborted")));
     let mut facts = world.history().iter().map(|entry| &entry.fact);
     assert!(!facts.any(|fact| *fact == Fact::AbortConfirmed { call: 0 }));
+}
+
+#[test]
+fn a_started_key_leaves_a_worker_that_is_cut_off_only_if_it_is_idempotent_or_the_link_is_dropped() {
+    for gateways in [&[][..], &GATEWAYS[..1]] {
+        for (is_idempotent, outage, runs) in [(false, 6000, 1), (true, 6000, 2), (false, 30_000, 2)]
+        {
+            let mut scenario = cluster(2);
+            (scenario.cluster.gateways, scenario.cluster.grace) = (gateways, 20_000);
+            scenario.works[0].step_time = 1500;
+            let mut call = Call {
+                is_idempotent,
+                ..dispatched()
+            };
+            call.placement.any_slot = true;
+            scenario.submit(4000, call);
+            // A second call with the key follows the first.
+            scenario.submit(12_000, call);
+            scenario.at(8000, WORKER, isolate(outage));
+            let world = scenario.run();
+            let expected = [(WORKERS[0], 0), (WORKERS[1], 0)];
+            assert_eq!(world.starts(), expected[..runs], "{is_idempotent} {outage}");
+            assert_eq!(
+                [0, 1].map(|call| world.reply(call)),
+                [runs - 1; 2].map(|run| world.result(run))
+            );
+        }
+    }
+}
+
+#[test]
+fn an_abort_does_not_wait_for_the_link_of_an_expired_worker_to_be_dropped() {
+    let mut scenario = cluster(2);
+    scenario.cluster.grace = 20_000;
+    scenario.works[0].step_time = 5000;
+    let mut call = dispatched();
+    call.placement.any_slot = true;
+    scenario.submit(4000, call);
+    scenario.at(5000, WORKER, isolate(10_000));
+    scenario.at(12_000, CALLER, Action::Call(0, Command::Abort));
+    assert_eq!(
+        scenario.run().finished(0),
+        (12_002, Reply::error("aborted"))
+    );
 }
 
 #[test]
@@ -233,7 +277,7 @@ fn input_for_a_lost_worker_does_not_follow_later_input_to_the_next() {
     let mut scenario = cluster(2);
     scenario.works[0].step_time = 5000;
     let mut call = dispatched();
-    call.placement.any_slot = true;
+    (call.placement.any_slot, call.is_idempotent) = (true, true);
     scenario.submit(4000, call);
     scenario.at(5000, CALLER, Action::Call(0, Command::Input));
     scenario.at(5000, WORKER, Action::Crash { time: 5000 });

@@ -108,7 +108,7 @@ fn a_hub_with_a_short_lease_repeats_no_job_after_an_outage_of_its_gateway() {
 fn behind_a_steady_gateway_a_first_start_and_a_failover_take_only_the_failover_delay() {
     let mut scenario = behind_gateway(cluster(3));
     let mut call = dispatched();
-    call.placement.any_slot = true;
+    (call.placement.any_slot, call.is_idempotent) = (true, true);
     scenario.at(0, CALLER, Action::Crash { time: 10_000 });
     scenario.submit(10_010, call);
     scenario.at(13_200, WORKER, Action::Crash { time: 9000 });

@@ -24,7 +24,7 @@ impl Oracle<'_> {
         let may_be_left_behind = call.worker.is_none()
             && match self.work(index).key {
                 Some(_) => self.scenario.faults == Faults::Severe,
-                None => call.placement.is_idempotent,
+                None => call.is_idempotent,
             };
 
         let has_joined = |run: &Run<'_>| {

@@ -89,6 +89,7 @@ impl Oracle<'_> {
                         matches!(action, Action::RemoveHandler { .. })
                     })
             }
+            "expired" if self.may_be_evicted(entry, index) => true,
             "not-found" | "expired" => return self.check_forgotten(entry, index),
             "aborted" => self.before(entry).any(|earlier| match &earlier.fact {
                 Fact::Did(Action::Call(other, Command::Abort)) => *other == index,
@@ -105,13 +106,24 @@ impl Oracle<'_> {
         require(has_cause, "15.3.7 a call fails without cause", entry);
     }
 
+    /// Returns whether a job with the call's key has ended at a worker that evicts outcomes.
+    fn may_be_evicted(&self, entry: &Entry, call: usize) -> bool {
+        let has_ended = |earlier: &Entry| match &earlier.fact {
+            Fact::Ended { run, .. } => self.shares_job(call, self.run(*run).call),
+            Fact::Did(Action::Call(other, Command::Abort)) => self.shares_job(call, *other),
+            _ => false,
+        };
+        self.scenario.cluster.evicts() && self.before(entry).any(has_ended)
+    }
+
     fn check_forgotten(&self, entry: &Entry, call: usize) {
         let (sent, worker) = self.last_sent(call, entry).unwrap();
         let key = self.work(call).key.unwrap();
         let is_retained = self.runs_before(sent).any(|run| {
             run.key == Some(key)
                 && run.start.host == worker
-                && matches!(run.end, Some(End::Succeeded | End::Failed))
+                && (run.end == Some(End::Succeeded)
+                    || (run.end == Some(End::Failed) && !self.scenario.cluster.evicts()))
                 && self.has_survived(run, entry)
                 && self.is_within_retention(run.stop, entry)
         });
@@ -150,7 +162,7 @@ impl Oracle<'_> {
             Undelivered::PeerGone if call.max_away.is_some_and(|limit| limit <= elapsed) => true,
             Undelivered::Poisoned => matches!(faults, Faults::Poison | Faults::Severe),
             _ if call.worker.is_none()
-                && (self.work(index).key.is_some() || call.placement.is_idempotent) =>
+                && (self.work(index).key.is_some() || call.is_idempotent) =>
             {
                 let has_lost_worker = faults == Faults::Poison
                     || self.before(entry).any(|earlier| match earlier.fact {

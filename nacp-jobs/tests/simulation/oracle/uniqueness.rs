@@ -44,6 +44,22 @@ impl Oracle<'_> {
             }
         }
         self.check_resubmission(run, key, arrival);
+        self.check_failover(run);
+    }
+
+    /// A job that is not idempotent leaves a worker that still runs it only when their link has been dropped.
+    fn check_failover(&self, run: &Run<'_>) {
+        let mut earlier = self.runs_before(run.start).filter(|it| it.call == run.call);
+        let has_overtaken = earlier.any(|earlier| {
+            earlier.start.host != run.start.host
+                && earlier.stop.seq > run.start.seq
+                && run.start.at < earlier.start.at + self.scenario.cluster.grace / 2
+        });
+        require(
+            !has_overtaken || self.scenario.calls[run.call].is_idempotent,
+            "15.5.5 a started job moves within the grace period",
+            run.start,
+        );
     }
 
     /// Returns whether an unmarked request may have replaced a result that a clock step had made stale.
@@ -137,7 +153,7 @@ impl Oracle<'_> {
 
     fn check_unkeyed(&self, run: &Run<'_>) {
         let call = self.scenario.calls[run.call];
-        if call.worker.is_none() && call.placement.is_idempotent {
+        if call.worker.is_none() && call.is_idempotent {
             return;
         }
         let mut failures = 0;
@@ -145,8 +161,8 @@ impl Oracle<'_> {
             .runs_before(run.start)
             .filter(|earlier| earlier.call == run.call)
         {
-            // A link replays an unacknowledged request to a restarted worker (section 11), unless it was dispatched.
-            let was_replayed = call.worker.is_some()
+            // A link replays an unacknowledged request to a restarted worker only if it is idempotent (11.3).
+            let was_replayed = call.is_idempotent
                 && self
                     .arrivals(earlier.request, run.start)
                     .any(|(arrival, ..)| arrival.boot > earlier.start.boot);

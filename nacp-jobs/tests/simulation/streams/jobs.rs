@@ -37,7 +37,7 @@ impl Host {
             headers: Headers::default(),
         });
         if !plan.is_plain {
-            submission.open_streams(Placement::default()).unwrap();
+            submission.open_streams().unwrap();
         }
         let call = match plan.worker {
             Some(_) => self.endpoint.submit(env.now(), &submission),

@@ -130,7 +130,7 @@ fn a_caller_without_memory_refuses_the_next_streams_and_keeps_the_others() {
         let bytes = MEMORY_MAX / 32 * 15 - node.memory_used() - 73 * 1024 - 2 * 3584;
         let _held = node.account_of(peer.node.app_id()).unwrap().charge(bytes);
         let mut submission = Submission::new(job(&peer.node, "duplex", Payload::null()));
-        submission.open_streams(Placement::default()).unwrap();
+        submission.open_streams().unwrap();
         let calls = [(); 3].map(|()| {
             peer.exchange();
             match is_dispatched {

@@ -55,6 +55,7 @@ fn submission(scenario: &Scenario, index: usize) -> Submission {
         key: work.key.map(Into::into),
         headers: Headers::from_iter([("call".to_owned(), index.to_string())]),
     });
+    submission.is_idempotent = call.is_idempotent;
     submission.retries = call.retries;
     submission.retry_delay = Duration::from_millis(call.retry_delay);
     submission.resumes = call.resumes;

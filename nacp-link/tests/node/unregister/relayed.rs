@@ -92,7 +92,7 @@ fn started(world: &mut World, z: &Hand) -> String {
 /// Sends a request 1 ms later.
 fn send(world: &mut World) -> MessageId {
     world.advance(ms(1));
-    let token = world.request(0, "z", "q");
+    let token = world.request_idempotent(0, "z", "q");
     world.run();
     world.sites[0].requests[&token].clone()
 }
@@ -322,7 +322,7 @@ fn a_late_copy_of_a_refused_request_does_not_start_behind_an_older_open_one() {
     let wire = world.link(0, 2);
     let mut old = world.native(2, "z");
     old.node = app("a");
-    world.request(0, "z", "open");
+    world.request_idempotent(0, "z", "open");
     world.run();
     answer(&mut world, &old, &json!({}));
     let moved = send(&mut world);

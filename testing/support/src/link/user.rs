@@ -123,6 +123,20 @@ impl World {
         self.ask(site, to, label, RequestKind::Ability, None)
     }
 
+    /// As [`request`](Self::request), for a call that may be replayed to another process.
+    pub fn request_idempotent(&mut self, site: usize, to: &str, label: &str) -> Token {
+        let token = self.request(site, to, label);
+        self.set_idempotent(site, to, token);
+        token
+    }
+
+    /// Lets a request be replayed to another process, unless it was refused.
+    pub fn set_idempotent(&mut self, site: usize, to: &str, request: Token) {
+        if let Some(id) = self.sites[site].requests.get(&request).cloned() {
+            self.node(site).set_idempotent(&app(to), &id);
+        }
+    }
+
     /// Starts an event with a text.
     pub fn start(&mut self, site: usize, to: &str, label: &str) -> (Token, MessageId) {
         let token = self.ask(site, to, label, RequestKind::Event, None);

@@ -6,6 +6,7 @@ use std::time::Instant;
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
+use super::task::Task;
 use crate::ids::CallId;
 use crate::io::Outstanding;
 
@@ -50,6 +51,10 @@ pub(super) struct Candidate {
     pub(super) known_since: Option<Instant>,
     pub(super) via_gateway: bool,
     pub(super) has_unregistered: bool,
+    /// Whether its link has been dropped since it was last reachable.
+    pub(super) is_dropped: bool,
+    /// Whether the tasks that wait for it must be looked at again, now that it has expired.
+    pub(super) has_tasks_to_move: bool,
     /// Whether it declares the name, or did when it was last reachable.
     pub(super) offers: bool,
     pub(super) at_most: Option<u64>,
@@ -88,6 +93,11 @@ impl Candidate {
     /// Returns whether a key waits for this worker's response to a lookup.
     pub(super) fn is_awaited(&self) -> bool {
         self.presence != Presence::Expired && !self.is_silent
+    }
+
+    /// Returns whether a task whose job it has still waits for it (specification, 15.5.5).
+    pub(super) fn keeps(&self, task: &Task) -> bool {
+        self.presence != Presence::Expired || (!self.is_dropped && task.is_patient())
     }
 
     /// Returns whether work may be queued for it.

@@ -1,12 +1,13 @@
 //! Workers that come and go, and attempts that end (specification, 15.5.4 to 15.5.6).
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use nacp_link::Undelivered;
+use nacp_link::{Cause, LinkChange, LinkState, Undelivered};
 use nacp_proto::{AppId, RequestKind};
 
 use super::candidate::{Candidate, Presence};
-use super::task::Attempt;
+use super::task::{Attempt, Position};
 use super::{Context, Group, hash};
 use crate::calling::caller::Note;
 use crate::config::DEFAULT_FAILOVER_DELAY;
@@ -47,7 +48,7 @@ impl Group {
         };
         let worker = self.workers.entry(app.clone()).or_insert_with(new);
         (worker.presence, worker.via_gateway) = (Presence::Reachable, gateway.is_some());
-        worker.offers = entry.is_some();
+        (worker.offers, worker.is_dropped) = (entry.is_some(), false);
         worker.at_most = entry
             .and_then(|entry| entry.at_most)
             .filter(|_| self.kind == RequestKind::Event);
@@ -86,13 +87,23 @@ impl Group {
     pub(in crate::calling::dispatcher) fn handle_link(
         &mut self,
         app: &AppId,
-        has_unregistered: Option<bool>,
+        change: Option<&LinkChange>,
     ) -> bool {
         let Some(worker) = self.workers.get_mut(app) else {
             return false;
         };
         worker.is_congested = false;
-        worker.has_unregistered = has_unregistered.unwrap_or(worker.has_unregistered);
+        match change.map(|it| (it.state, it.cause)) {
+            Some((LinkState::Online, _)) => {
+                (worker.has_unregistered, worker.is_dropped) = (false, false)
+            }
+            Some((LinkState::Dropped, cause)) => {
+                worker.has_unregistered |= cause == Cause::Unregistered;
+                worker.is_dropped = true;
+                worker.has_tasks_to_move = worker.presence == Presence::Expired;
+            }
+            _ => {}
+        }
         true
     }
 
@@ -150,27 +161,42 @@ impl Group {
                 }
             }
             if has_expired {
-                worker.presence = Presence::Expired;
-                worker
-                    .assigned
-                    .clone()
-                    .into_iter()
-                    .for_each(|id| self.fail_over(cx, id, &app));
-                self.give_up_joining(cx, &app);
+                (worker.presence, worker.has_tasks_to_move) = (Presence::Expired, true);
             }
         }
+        self.move_from_expired(cx);
         // Its queue is emptied by the next rebalancing, which may have to wait for the directory.
-        self.workers.retain(|_, worker| {
+        self.workers.retain(|app, worker| {
             worker.presence != Presence::Expired
                 || !worker.assigned.is_empty()
                 || !worker.queue.is_empty()
+                || self.joining.range(calls_of(app)).next().is_some()
         });
     }
 
+    fn move_from_expired(&mut self, cx: &mut Context<'_>) {
+        let due = self.workers.iter_mut().filter_map(|(app, worker)| {
+            std::mem::take(&mut worker.has_tasks_to_move)
+                .then(|| (app.clone(), worker.assigned.clone()))
+        });
+        for (app, assigned) in due.collect::<Vec<_>>() {
+            self.is_unbalanced = true;
+            assigned
+                .into_iter()
+                .for_each(|id| self.fail_over(cx, id, &app));
+            self.give_up_joining(cx, &app);
+        }
+    }
+
+    /// Moves a task from its worker, unless that keeps it.
     fn fail_over(&mut self, cx: &mut Context<'_>, id: CallId, app: &AppId) {
-        let Some(task) = self.tasks.get_mut(&id).filter(|task| task.may_repeat()) else {
+        let Some((task, worker)) = self.tasks.get_mut(&id).zip(self.workers.get(app)) else {
             return;
         };
+        let is_given_up = worker.presence == Presence::Expired && cx.caller.is_aborted(id);
+        if !task.may_repeat() || (worker.keeps(task) && !is_given_up) {
+            return;
+        }
         tracing::warn!(name = %self.name, key = task.key.as_deref(), worker = %app, "failing over from an unreachable worker");
         task.attempts.add(app, Attempt::LeftBehind);
         if cx.caller.recall(cx.io, id) && self.is_exhausted(cx, id, app) {
@@ -181,11 +207,13 @@ impl Group {
 
     /// Notes that the calls which wait to join a job of this worker will not reach it.
     fn give_up_joining(&mut self, cx: &mut Context<'_>, app: &AppId) {
-        let calls = (app.clone(), CallId(0))..=(app.clone(), CallId(u64::MAX));
-        for (_, id) in self.joining.range(calls) {
-            cx.caller.leave_behind(*id, app);
-            if let Some(task) = self.tasks.get_mut(id).filter(|_| cx.caller.is_aborted(*id)) {
-                task.attempts.add(app, Attempt::LeftBehind);
+        for (_, id) in self.joining.range(calls_of(app)) {
+            let found = self.tasks.get_mut(id).zip(self.workers.get(app));
+            if let Some((task, _)) = found.filter(|(task, worker)| !worker.keeps(task)) {
+                cx.caller.leave_behind(*id, app);
+                if cx.caller.is_aborted(*id) {
+                    task.attempts.add(app, Attempt::LeftBehind);
+                }
             }
         }
     }
@@ -223,7 +251,17 @@ impl Group {
                 self.dequeue(id);
                 self.tasks.remove(&id);
             }
+            (Note::Aborting, Some(app)) => self.fail_over(cx, id, &app),
             (Note::Aborted | Note::Expired, app) => {
+                if let Position::Joining(holder) = task.position.clone()
+                    && self
+                        .workers
+                        .get(&holder)
+                        .is_some_and(|it| it.presence == Presence::Expired)
+                {
+                    cx.caller.leave_behind(id, &holder);
+                    task.attempts.add(&holder, Attempt::LeftBehind);
+                }
                 if let Some(app) = app.filter(|_| note == Note::Expired) {
                     task.attempts.add(&app, Attempt::Expired);
                 }
@@ -255,7 +293,7 @@ impl Group {
                     self.enqueue(cx, id);
                 }
             }
-            (Note::Unavailable | Note::Lost { .. }, None) => {}
+            (Note::Unavailable | Note::Aborting | Note::Lost { .. }, None) => {}
         }
     }
 
@@ -285,4 +323,8 @@ impl Group {
             );
         }
     }
+}
+
+fn calls_of(app: &AppId) -> RangeInclusive<(AppId, CallId)> {
+    (app.clone(), CallId(0))..=(app.clone(), CallId(u64::MAX))
 }

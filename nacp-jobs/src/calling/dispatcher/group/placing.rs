@@ -72,7 +72,7 @@ impl Group {
             return self.shared_position(task);
         };
         let may_hold = |app: &AppId, worker: &Candidate| {
-            worker.presence != Presence::Expired && !task.attempts.has(app, Attempt::Expired)
+            worker.keeps(task) && !task.attempts.has(app, Attempt::Expired)
         };
         if let Some((app, _)) = self
             .workers
@@ -88,7 +88,9 @@ impl Group {
         match holder.filter(|(app, _, worker)| may_hold(app, worker)) {
             Some((app, true, _)) => Position::Joining(app.clone()),
             _ if task.is_join_only => Position::Parked,
-            Some((app, _, worker)) if worker.offers => Position::Queued(app.clone()),
+            Some((app, _, worker)) if worker.offers && worker.presence != Presence::Expired => {
+                Position::Queued(app.clone())
+            }
             _ if task.placement.any_slot => self.shared_position(task),
             _ => {
                 let eligible = self

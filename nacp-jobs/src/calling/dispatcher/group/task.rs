@@ -23,11 +23,12 @@ pub(super) enum Position {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Task {
+pub(in crate::calling::dispatcher) struct Task {
     pub(super) key: Option<Text>,
     pub(super) login: Login,
     pub(super) hash: u64,
     pub(super) placement: Placement,
+    is_idempotent: bool,
     pub(super) position: Position,
     /// Orders the lookups of waiting keys; 0 if none is needed.
     pub(super) ticket: u64,
@@ -44,8 +45,29 @@ pub(super) struct Task {
 }
 
 impl Task {
+    pub(in crate::calling::dispatcher) fn new(
+        key: Option<Text>,
+        login: Login,
+        placement: Placement,
+        is_idempotent: bool,
+    ) -> Self {
+        Self {
+            hash: key.as_deref().map_or(0, super::hash::of),
+            key,
+            login,
+            placement,
+            is_idempotent,
+            ..Self::default()
+        }
+    }
+
     pub(super) const fn may_repeat(&self) -> bool {
-        self.placement.is_idempotent || self.key.is_some()
+        self.is_idempotent || self.key.is_some()
+    }
+
+    /// Returns whether it waits for an expired worker that has its job until that worker's link is dropped, since moving would repeat work.
+    pub(super) const fn is_patient(&self) -> bool {
+        !self.is_idempotent && !self.is_join_only
     }
 
     /// Returns whether a worker has declined it, and it ends if the others do.

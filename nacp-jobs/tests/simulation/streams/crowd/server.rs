@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use allocation_counter::{measure, opt_out};
 use bytes::Bytes;
-use nacp_jobs::{Effect, Endpoint, Placement, StreamOwner, Streaming, Submission};
+use nacp_jobs::{Effect, Endpoint, StreamOwner, Streaming, Submission};
 use nacp_link::{Answer, Config, Node, Origin, PeerId, Source, Transmit};
 use nacp_proto::{Accepted, AppId, Inbound, Message, Payload};
 use nacp_test_support::stream_peer::job;
@@ -73,7 +73,7 @@ impl Server {
     pub(super) fn call(&mut self, worker: &Node) {
         self.feed(|it| {
             let mut submission = Submission::new(job(worker, "any", Payload::null()));
-            submission.open_streams(Placement::default()).unwrap();
+            submission.open_streams().unwrap();
             let call = it.endpoint.submit(it.now, &submission).unwrap();
             it.read(StreamOwner::Call(call));
         });

@@ -89,7 +89,7 @@ impl Process {
         }
         let mut submission = Submission::new(request);
         if plan.kind == Kind::Watch {
-            submission.open_streams(Placement::default()).unwrap();
+            submission.open_streams().unwrap();
             let watcher = || Watcher::new(now, scene.env.rng.range(1..=u64::MAX));
             self.requests.watchers.entry(index).or_insert_with(watcher);
         }

@@ -104,7 +104,7 @@ impl Process {
     fn submit(&mut self, scene: &mut Scene, index: usize, mut submission: Submission) {
         let (now, plan) = (scene.env.now(), scene.records[index].plan);
         if plan.kind == Kind::Stream {
-            submission.open_streams(Placement::default()).unwrap();
+            submission.open_streams().unwrap();
         }
         let call = match plan.server {
             Some(_) => self.host.endpoint.submit(now, &submission).unwrap(),

@@ -192,7 +192,7 @@ impl Process {
         match kind {
             Kind::Call => {
                 return endpoint
-                    .request_as(now, now, login, &request, token)
+                    .request_as(now, now, login.into(), &request, token)
                     .map(drop);
             }
             Kind::Subscription => {

@@ -43,7 +43,7 @@ fn submission(plan: Plan, attempt: usize) -> Submission {
     submission.awaits_start = plan.awaits_start;
     submission.aborts_on_drop = plan.kind.name() == CANCELLABLE && attempt.is_multiple_of(3);
     if plan.kind.has_streams() {
-        submission.open_streams(Placement::default()).unwrap();
+        submission.open_streams().unwrap();
     }
     submission
 }
