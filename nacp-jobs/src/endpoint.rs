@@ -287,6 +287,8 @@ impl Endpoint {
                 .or_else(|| self.hub.as_ref()?.store_error())
                 .map(str::to_owned),
             discarded_results: self.worker.discarded_results(),
+            forgotten_keys: self.worker.forgotten_keys()
+                + self.hub.as_ref().map_or(0, |hub| hub.forgotten_keys()),
             is_draining: self.worker.is_draining(),
         }
     }

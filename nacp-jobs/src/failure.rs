@@ -333,8 +333,12 @@ pub(crate) fn invalid(error: String) -> Answer {
 }
 
 pub(crate) fn expired() -> Answer {
-    let error =
-        "the worker no longer has this job: its outcome has expired, or its store was replaced";
+    let error = "the worker no longer has this job: its outcome has expired or been evicted, or its store was replaced";
+    Failure::new(error).of_kind(Failure::EXPIRED).failed()
+}
+
+pub(crate) fn evicted() -> Answer {
+    let error = "the job with this key has succeeded, but its result has been evicted: to run it again, delete the key";
     Failure::new(error).of_kind(Failure::EXPIRED).failed()
 }
 

@@ -7,6 +7,8 @@ pub(crate) mod argument;
 pub(crate) mod clock;
 pub(crate) mod controls;
 pub(crate) mod digest;
+pub(crate) mod evicted;
+pub(crate) mod hash;
 pub(crate) mod index;
 pub(crate) mod journal;
 pub(crate) mod keyed;

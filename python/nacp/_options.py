@@ -68,6 +68,8 @@ class ConnectOptions(TypedDict, total=False):
     proxy: str | None
     #: Whether to use the timeouts for a link that is slow or paid by the byte. Set it on both sides.
     metered: bool
+    #: Whether to follow the original lifecycle: each unacknowledged request is replayed to a restarted peer, and a full queue evicts.
+    strict: bool
 
 
 class ServeOptions(ConnectOptions, total=False):
@@ -83,7 +85,7 @@ class ServeOptions(ConnectOptions, total=False):
     operators: Sequence[str] | None
     #: The ids or prefixes that may subscribe, if apps need a credential.
     subscribers: Sequence[str] | None
-    #: How long outcomes are retained.
+    #: How long outcomes are retained: by default 24 hours at a worker, and 7 days at a hub.
     keep_results: Duration | None
 
 
@@ -219,6 +221,7 @@ def settings(options: Mapping[str, Any], default_name: str) -> dict[str, object]
         "expose_auth": options.get("expose_auth", False),
         "proxy": options.get("proxy") or None,
         "metered": options.get("metered", False),
+        "strict": options.get("strict", False),
         "tls": options.get("tls"),
         "listen": _strings(options.get("listen")),
         "secrets": options.get("secrets"),

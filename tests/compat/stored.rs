@@ -51,6 +51,7 @@ macro_rules! test_hub {
     };
 }
 
+mod evicted;
 mod hub;
 mod owners;
 mod spool;

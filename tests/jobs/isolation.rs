@@ -164,6 +164,9 @@ async fn retained_results_are_limited_by_size(cluster: &mut Cluster) -> Outcome 
         let mut joined = caller.join("a", "large", key(id)).await?;
         assert_eq!(joined.response::<String>().await.is_ok(), is_retained);
     }
+    let mut repeated = caller.run("a", "large", &()).key(key(0)).await?;
+    let repeated = repeated.response::<String>().await;
+    assert!(matches!(repeated, Err(nacp::RequestError::Expired(_))));
     assert_logged(&["key-0", "max_result_bytes"]);
     Ok(())
 }

@@ -108,6 +108,29 @@ async fn a_user_with_many_tabs_evicts_only_its_own_outcomes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_user_deletes_only_its_own_key_at_a_worker_whether_or_not_it_is_evicted() {
+    use nacp::hub::{BulkAction, JobQuery, JobSelection};
+
+    let mut query = JobQuery::default();
+    query.key = Some("same".into());
+    for max_results in [0, 2] {
+        let site = Site::default();
+        let server = site.server().max_results(max_results);
+        let _server = server.start().await.unwrap();
+        let pages = [site.page("a", "ann").await, site.page("b", "bob").await];
+        for page in &pages {
+            page.whoami("same").await.unwrap();
+        }
+        for (user, deleted) in [(1, 1), (1, 0), (0, 1)] {
+            let mut selection = JobSelection::new(&query, BulkAction::Delete);
+            let app = &pages[user].app;
+            app.apply_selection("server", &mut selection).await.unwrap();
+            assert_eq!(selection.applied(), deleted);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stored_job_keeps_its_user() {
     let site = Site::default();
     let store = site.store("server");

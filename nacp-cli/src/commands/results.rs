@@ -199,7 +199,7 @@ impl Totals {
                 jobs(self.evicted)
             );
             return Err(failure(OUTCOME_LOST, message).hint(
-                "submit the jobs again, to a new batch if over 4096 are lost; keep-results, max-results and max-result-bytes limit what the hub retains",
+                "submit the jobs again, to a new batch if over 4096 are lost, and first `nacp-cli delete` those that were evicted; keep-results, max-results and max-result-bytes limit what the hub retains",
             ));
         }
         if self.lost > 0 {

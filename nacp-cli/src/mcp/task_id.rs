@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::tools::Offered;
 
 /// How long a worker retains an outcome by default. Workers do not report their setting.
-const WORKER_RETENTION_MS: u64 = 600_000;
+const WORKER_RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// All that is needed to find and describe a job. The client keeps it, so that this process has nothing to lose.
 #[derive(Debug, Clone, Serialize, Deserialize)]

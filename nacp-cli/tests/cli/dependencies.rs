@@ -169,6 +169,24 @@ fn an_export_fails_if_its_batch_has_lost_outcomes_that_it_selects() {
     assert_eq!(farm.ok("results --batch june --failed").lines().count(), 1);
 }
 
+#[test]
+#[cfg_attr(windows, ignore = "needs sh")]
+fn an_evicted_key_runs_again_only_once_it_is_deleted() {
+    let farm = Farm::with_config("hub.max-results = 1\n[hub.jobs.train]");
+    let _worker = farm.worker("--at-most 1", "echo $NACP_JOB_KEY >>runs");
+    assert_eq!(finish(wait_for(&farm, "a\nb\n")).code, 0);
+    farm.ok("call train {} --job-key c");
+    let repeat = farm.run("call train {} --job-key a");
+    assert_eq!(repeat.code, 1);
+    assert!(repeat.stderr.contains("has been evicted"), "{repeat:?}");
+    assert_eq!(finish(wait_for(&farm, "a\nb\n")).json()["conflicts"], 2);
+    assert_eq!(farm.ok("delete a"), "deleted 1 job\n");
+    assert_eq!(farm.run("delete a").code, 1);
+    assert_eq!(farm.ok("delete --batch june -y"), "deleted 1 job\n");
+    assert_eq!(finish(wait_for(&farm, "a\nb\n")).code, 0);
+    assert_eq!(farm.read("runs"), "a\nb\nc\na\nb");
+}
+
 /// The job `bad` fails, and `slow` waits for the gate `go`.
 const BY_KEY: &str = "case $NACP_JOB_KEY in bad) exit 1;; slow) gate go;; esac";
 

@@ -357,3 +357,16 @@ fn an_mcp_call_survives_a_restart_of_the_hub_and_a_failure_names_its_key() {
     let reminder = format!("the job's key is {};", job["key"].as_str().unwrap());
     assert!(error.as_str().unwrap().contains(&reminder), "{error}");
 }
+
+#[test]
+fn a_worker_without_a_hub_runs_a_key_again_once_it_is_deleted() {
+    let served = Served::start();
+    let cli = |args: &[&str]| run(&[args, &["-t", &served.target]].concat());
+    let call = |argument| cli(&["call", "countdown", argument, "--job-key", "k"]).code;
+    let (first, second) = (r#"{"from":1,"ms":1}"#, r#"{"from":2,"ms":1}"#);
+    assert_eq!([call(first), call(second)], [0, 1]);
+    assert_eq!(cli(&["delete", "k"]).stdout, "deleted 1 job\n");
+    let again = cli(&["delete", "k", "--json"]).json();
+    assert_eq!(again["error"]["reason"], "no-such-job");
+    assert_eq!(call(second), 0);
+}

@@ -16,6 +16,7 @@ use crate::owner::keyed::Keyed;
 use crate::wire::history::QueueInfo;
 use crate::wire::status::JobInfo;
 use crate::wire::{self, Control};
+use crate::worker::Deletion;
 
 /// The hub.
 impl Endpoint {
@@ -131,6 +132,15 @@ impl Endpoint {
         argument: (&Payload, Option<&Headers>),
         operator: Operator,
     ) {
+        if ability == wire::SELECT
+            && let Some(deletion) = Deletion::parse(argument.0)
+            && (self.hub.is_none()
+                || deletion
+                    .name()
+                    .is_some_and(|it| self.worker.has_handler(it)))
+        {
+            return self.worker.delete(&mut self.io, app, &deletion, operator);
+        }
         match &mut self.hub {
             Some(hub) => hub.serve(&mut self.io, app, ability, argument, operator),
             None if wire::BATCH_ABILITIES.contains(&ability) => {

@@ -5,6 +5,7 @@
 
 mod batches;
 mod deleting;
+mod evicted;
 mod lanes;
 mod reading;
 mod records;
@@ -13,12 +14,13 @@ mod unsaved;
 mod writing;
 
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nacp_link::Answer;
 use nacp_proto::{AppId, Text};
 
-use super::catalog::{Catalog, Job};
+use super::catalog::{Catalog, Job, Remnant};
 use super::clock::Clock;
 use super::config::HubConfig;
 use super::deferred::Deferred;
@@ -33,6 +35,7 @@ use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::admission;
 use crate::owner::controls::Operator;
+use crate::owner::evicted::{EvictedKeys, Evictions};
 
 /// The deadlines handled before other work gets a turn.
 pub(super) const DEADLINE_BATCH: usize = 1024;
@@ -45,6 +48,10 @@ pub(super) struct Ledger {
     store: Store<Commit, Read>,
     deferred: Deferred,
     retention: Retention,
+    evictions: Evictions,
+    evicted: EvictedKeys<Remnant>,
+    /// Those of the newest evicted key, which the next usually shares.
+    last_batches: Arc<[Text]>,
     is_closed: bool,
 }
 

@@ -12,8 +12,6 @@ const RESTART_GRACE: Duration = Duration::from_secs(600);
 pub(super) struct Retention {
     period: Duration,
     uptime: Uptime,
-    /// The outcomes evicted since the start.
-    evicted: u64,
 }
 
 impl Retention {
@@ -27,7 +25,6 @@ impl Retention {
         Self {
             period,
             uptime: Uptime::new(io.now, period, boots, outcomes),
-            evicted: 0,
         }
     }
 
@@ -50,15 +47,6 @@ impl Retention {
     pub(super) fn schedule_save(&self, io: &mut Io) {
         if let Some(at) = self.uptime.next_save(io.now) {
             io.wake_after(at - io.now, Timer::Hub(HubTimer::Uptime));
-        }
-    }
-
-    pub(super) fn note_eviction(&mut self, limit: &str) {
-        // A busy hub at its limit evicts one outcome for each job.
-        self.evicted += 1;
-        if self.evicted.is_power_of_two() {
-            let total = self.evicted;
-            tracing::warn!(limit, total, "evicting retained outcomes early");
         }
     }
 }

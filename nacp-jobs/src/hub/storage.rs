@@ -23,10 +23,10 @@ use crate::owner::journal::Journal;
 use crate::owner::log::{Log, MAX_BYTES};
 use crate::owner::set::JobSet;
 use crate::wire::encode;
-use format::{FORMAT, Meta};
+use format::{Evicted, FORMAT, Meta};
 use keys::{
-    Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, job_of_value,
-    losses_key, segment_key,
+    Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, evicted_key,
+    job_of_value, losses_key, segment_key,
 };
 use purge::Purge;
 use reads::{Entry, Reads};
@@ -167,6 +167,16 @@ impl<C, R> Store<C, R> {
 
     pub(super) fn save_losses(&mut self, group: &Group, losses: Option<&Losses>) {
         self.journal.put(losses_key(group), losses.map(encode));
+    }
+
+    /// Stores the key of a job that is about to be [purged](Self::purge).
+    pub(super) fn save_evicted(&mut self, id: JobId, key: &Evicted) {
+        self.journal.put(evicted_key(id), Some(encode(key)));
+    }
+
+    pub(super) fn delete_evicted(&mut self, id: JobId) {
+        self.journal.put(evicted_key(id), None);
+        self.purge(Location::original(id), Vec::new());
     }
 
     pub(super) fn save_pace(&mut self, limiter: &Limiter, date: Option<u64>) {

@@ -18,6 +18,8 @@ pub(crate) enum Found<J> {
     },
     Unfinished(J, Option<Digest>),
     Finished(J, Previous),
+    /// A success whose outcome has been evicted.
+    Evicted,
 }
 
 /// A retained outcome.
@@ -53,6 +55,7 @@ pub(crate) fn decide<J>(
     }
     let start = |replaced| authorize(JobAction::Start).map(|()| Admission::Start(replaced));
     let (existing, digest) = match found {
+        Found::Evicted => (Err(failure::evicted()), None),
         Found::Unfinished(job, digest) => (Ok(Admission::Join(job)), digest),
         Found::Finished(job, previous) if replaces(keyed, &previous) => return start(Some(job)),
         Found::Finished(job, previous) => (Ok(Admission::Read(job)), previous.digest),

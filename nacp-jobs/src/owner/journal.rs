@@ -30,6 +30,8 @@ pub(crate) enum Waiter {
     /// The job leaves the state that it entered with this transition count.
     Advance(u32),
     Checkpoint(Token),
+    /// The id is that of a deletion, and not of a job.
+    Delete,
 }
 
 #[derive(Debug)]

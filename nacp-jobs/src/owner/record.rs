@@ -8,6 +8,9 @@
 //!
 //! While outcomes from before a restart are retained, the entry [`UPTIME`] holds a [`Boots`]. Stores up to 0.2.1 lack it
 //! and [`Summary::boot`].
+//!
+//! An [evicted key](super::evicted) is one entry: [`EVICTED`] and the CBOR [name, scope, hash], with a [`Lifetime`] as its value. Stores
+//! up to 0.2.7 have none, and those releases ignore them.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +19,18 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::digest::Digest;
+use super::evicted::EvictedKey;
 use super::uptime::Boots;
 use crate::ids::JobKey;
+use crate::wire::encode;
 use crate::wire::history::JobStage;
 
 pub(crate) const FORMAT: u32 = 2;
 
-/// The key of the one entry that belongs to no job.
+/// Begins the entry of an evicted key. As the entry of a job, it would have a name of over 1 GB.
+const EVICTED: &[u8] = b"Evicted";
+
+/// The key of the entry that holds the boots.
 pub(crate) const UPTIME: &[u8] = b"uptime";
 
 /// Precedes the scope at the end of an entry key. UTF-8 never contains it, so no idempotency key can imitate a scope.
@@ -118,6 +126,13 @@ pub(crate) struct Summary {
     pub(crate) boot: u32,
 }
 
+/// What an evicted key keeps of its [`Summary`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Lifetime {
+    pub(crate) until: u64,
+    pub(crate) boot: u32,
+}
+
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -191,6 +206,27 @@ pub(crate) fn take_boots(entries: &mut Vec<(Vec<u8>, Vec<u8>)>) -> Option<Boots>
             .and_then(|value| value.decode().ok())
             .unwrap_or_default(),
     )
+}
+
+pub(crate) fn evicted_entry(key: &EvictedKey) -> Vec<u8> {
+    [EVICTED, encode(key).as_cbor()].concat()
+}
+
+/// Takes the evicted keys out of the contents of a store. One whose value is damaged gets the lifetime `fallback`.
+pub(crate) fn take_evicted(
+    entries: &mut Vec<(Vec<u8>, Vec<u8>)>,
+    fallback: Lifetime,
+) -> Vec<(EvictedKey, Lifetime)> {
+    fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+        Payload::from_received(bytes.to_vec()).ok()?.decode().ok()
+    }
+    let mut keys = Vec::new();
+    entries.retain(|(entry, value)| {
+        let key = entry.strip_prefix(EVICTED).and_then(read);
+        let key = key.map(|key| keys.push((key, read(value).unwrap_or(fallback))));
+        key.is_none()
+    });
+    keys
 }
 
 /// Decodes the contents of a store, oldest job first.

@@ -34,7 +34,7 @@ impl<K> Default for Shares<K> {
     }
 }
 
-impl<K: Ord + Copy> Shares<K> {
+impl<K: Ord + Clone> Shares<K> {
     pub(crate) fn insert(&mut self, owner: Option<&Text>, id: K, len: u64) {
         self.extend(owner, [(id, len)]);
     }
@@ -56,7 +56,13 @@ impl<K: Ord + Copy> Shares<K> {
     }
 
     pub(crate) fn oldest(&self) -> Option<K> {
-        self.by_age.first().copied()
+        self.by_age.first().cloned()
+    }
+
+    /// Returns the oldest outcome in an owner's share, if that has more than `max_count`.
+    pub(crate) fn excess_of(&self, owner: Option<&Text>, max_count: usize) -> Option<K> {
+        let (ids, _) = self.owners.get(&owner.map(scope::share))?;
+        ids.first().filter(|_| ids.len() > max_count).cloned()
     }
 
     pub(crate) fn remove(&mut self, owner: Option<&Text>, id: K, len: u64) {
@@ -74,9 +80,9 @@ impl<K: Ord + Copy> Shares<K> {
     /// Returns the outcome to evict next, and the limit that requires it.
     pub(crate) fn excess(&self, max_count: usize, max_bytes: u64) -> Option<(K, &'static str)> {
         if self.count > max_count {
-            Some((self.by_count.first()?.1, "max_results"))
+            Some((self.by_count.first()?.1.clone(), "max_results"))
         } else if self.bytes > max_bytes && self.count > 1 {
-            Some((self.by_bytes.first()?.1, "max_result_bytes"))
+            Some((self.by_bytes.first()?.1.clone(), "max_result_bytes"))
         } else {
             None
         }
@@ -84,19 +90,19 @@ impl<K: Ord + Copy> Shares<K> {
 
     fn change(&mut self, owner: Option<Text>, change: impl FnOnce(&mut BTreeSet<K>, &mut u64)) {
         let (ids, bytes) = self.owners.entry(owner.clone()).or_default();
-        let before = ids.first().copied();
-        if let Some(oldest) = before {
-            self.by_count.remove(&(Reverse(ids.len()), oldest));
-            self.by_bytes.remove(&(Reverse(*bytes), oldest));
+        let before = ids.first().cloned();
+        if let Some(oldest) = &before {
+            self.by_count.remove(&(Reverse(ids.len()), oldest.clone()));
+            self.by_bytes.remove(&(Reverse(*bytes), oldest.clone()));
         }
         change(ids, bytes);
-        let after = ids.first().copied();
+        let after = ids.first().cloned();
         if after != before {
             before.map(|oldest| self.by_age.remove(&oldest));
-            self.by_age.extend(after);
+            self.by_age.extend(after.clone());
         }
         if let Some(oldest) = after {
-            self.by_count.insert((Reverse(ids.len()), oldest));
+            self.by_count.insert((Reverse(ids.len()), oldest.clone()));
             self.by_bytes.insert((Reverse(*bytes), oldest));
         } else {
             self.owners.remove(&owner);

@@ -89,6 +89,9 @@ pub struct Health {
     /// refused. Those jobs may run again.
     #[serde(default, skip_serializing_if = "crate::owner::record::is_default")]
     pub discarded_results: u64,
+    /// How many keys of successes the app has forgotten within their retention, beyond its bound on evicted keys. Those can run again.
+    #[serde(default, skip_serializing_if = "crate::owner::record::is_default")]
+    pub forgotten_keys: u64,
     /// Whether the app is shutting down: it starts no more jobs, and may refuse calls.
     #[serde(default, skip_serializing_if = "crate::owner::record::is_default")]
     pub is_draining: bool,

@@ -3,8 +3,11 @@
 mod admission;
 mod attempts;
 mod control;
+mod deletion;
 mod handlers;
 #[cfg(feature = "http")]
 mod http;
 mod persistence;
 mod shutdown;
+
+pub(crate) use deletion::Deletion;

@@ -4,11 +4,12 @@
 //! An unfinished job takes over the stored entries of its key. So a change to an outcome is saved only if the [`JobTable`] has no
 //! such job.
 
+mod keys;
 mod retention;
 
 use std::time::{Duration, Instant};
 
-use nacp_link::Answer;
+use nacp_link::{Answer, JobAction};
 use nacp_proto::AppId;
 
 use super::job::Job;
@@ -17,18 +18,24 @@ use super::table::JobTable;
 use crate::config::Config;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Alarm, Io, Timer};
+use crate::owner::access::{self, Subject};
 use crate::owner::admission::Found;
 use crate::owner::clock::WallClock;
+use crate::owner::evicted::{EvictedKey, Evictions};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Conclusion;
-use crate::owner::record::{FORMAT, Finished, Record, Summary, Unfinished, Verdict};
+use crate::owner::record::{FORMAT, Finished, Lifetime, Record, Summary, Unfinished, Verdict};
 use crate::owner::uptime::{Boots, Uptime};
+use crate::wire::history::JobQuery;
 use crate::wire::{Holding, Mode, detached};
+use keys::Keys;
 use retention::{Retained, Retention};
 
 #[derive(Debug)]
 pub(super) struct Outcomes {
     retention: Retention,
+    evicted: Keys,
+    evictions: Evictions,
     retention_alarm: Alarm,
     uptime: Uptime,
     uptime_alarm: Alarm,
@@ -43,6 +50,8 @@ impl Outcomes {
     pub(super) fn new(config: &Config, now: Instant) -> Self {
         Self {
             retention: Retention::default(),
+            evicted: Keys::new(config.max_evicted_keys, now),
+            evictions: Evictions::default(),
             retention_alarm: Alarm::default(),
             uptime: Uptime::new(now, config.keep_results, Boots::default(), []),
             uptime_alarm: Alarm::default(),
@@ -58,14 +67,28 @@ impl Outcomes {
         self.period
     }
 
+    pub(super) const fn forgotten_keys(&self) -> u64 {
+        self.evicted.all().forgotten()
+    }
+
     // ---- requests
 
     pub(super) fn is_empty(&self) -> bool {
-        self.retention.oldest().is_none()
+        self.retention.oldest().is_none() && self.evicted.all().is_empty()
     }
 
     pub(super) fn contains(&self, key: &JobKey) -> bool {
-        self.retention.find(key).is_some()
+        self.retention.find(key).is_some() || self.is_evicted(key)
+    }
+
+    pub(super) fn is_evicted(&self, key: &JobKey) -> bool {
+        self.evicted.all().find(key).is_some()
+    }
+
+    /// Returns whether an evicted key still stops unmarked requests, or `None` if there is none.
+    fn is_evicted_fresh(&self, key: &JobKey, clock: &WallClock, now: Instant) -> Option<bool> {
+        let lifetime = self.evicted.all().find(key)?;
+        Some(lifetime.boot == self.uptime.boot || clock.micros(now) < lifetime.until)
     }
 
     /// Returns the app that started a finished job.
@@ -74,11 +97,14 @@ impl Outcomes {
     }
 
     /// Returns what a request finds under a key that has no unfinished job.
-    pub(super) fn find(&self, keyed: &Keyed, now: Instant) -> Found<JobId> {
+    pub(super) fn find(&self, keyed: &Keyed, clock: &WallClock, now: Instant) -> Found<JobId> {
         let has_run = self.retention.has_discarded(&keyed.submission);
         match self.retention.find(&keyed.key) {
             Some(outcome) => Found::Finished(outcome.id, outcome.as_previous(keyed, now, has_run)),
-            None => Found::Nothing { has_run },
+            None => match self.is_evicted_fresh(&keyed.key, clock, now) {
+                Some(is_fresh) if is_fresh || keyed.mode.is_some() => Found::Evicted,
+                Some(_) | None => Found::Nothing { has_run },
+            },
         }
     }
 
@@ -88,10 +114,11 @@ impl Outcomes {
 
     #[cfg(feature = "http")]
     pub(super) fn answer(&self, key: &JobKey) -> Option<Answer> {
-        self.retention.find(key).map(Retained::answer)
+        let answer = self.retention.find(key).map(Retained::answer);
+        answer.or_else(|| self.is_evicted(key).then(crate::failure::evicted))
     }
 
-    pub(super) fn locate(&self, key: &JobKey, now: Instant) -> Holding {
+    pub(super) fn locate(&self, key: &JobKey, clock: &WallClock, now: Instant) -> Holding {
         match self.retention.find(key) {
             Some(outcome)
                 if outcome.record.summary.verdict == Verdict::Succeeded
@@ -100,7 +127,11 @@ impl Outcomes {
                 Holding::Succeeded
             }
             Some(_) => Holding::Ended,
-            None => Holding::Unknown,
+            None => match self.is_evicted_fresh(key, clock, now) {
+                Some(true) => Holding::Succeeded,
+                Some(false) => Holding::Ended,
+                None => Holding::Unknown,
+            },
         }
     }
 
@@ -160,6 +191,9 @@ impl Outcomes {
         jobs: &JobTable,
         store: &mut Store,
     ) -> JobId {
+        if self.is_evicted(&key) {
+            self.evicted.remove(&EvictedKey::of(&key), store);
+        }
         let remaining = self.uptime.remaining(record.summary.boot);
         let (id, expires) = (JobId(io.next_id()), io.after(remaining));
         let fresh_until = io.after(fresh).min(expires);
@@ -171,12 +205,75 @@ impl Outcomes {
             expires,
         });
         while let Some((evicted, limit)) = self.retention.excess(self.max_count, self.max_bytes) {
-            if let Some(JobKey { name, key, .. }) = self.forget(evicted, jobs, store) {
-                tracing::warn!(job = %name, key = key.as_str(), limit, "evicted a retained outcome early");
-            }
+            self.evict(evicted, limit, jobs, store);
         }
         self.expire(io, jobs, store);
         id
+    }
+
+    fn evict(&mut self, id: JobId, limit: &str, jobs: &JobTable, store: &mut Store) {
+        let Some(outcome) = self.forget(id, jobs, store) else {
+            return;
+        };
+        self.evictions.note(limit, Some(&outcome.key));
+        let Summary {
+            verdict,
+            until,
+            boot,
+            ..
+        } = outcome.record.summary;
+        if verdict == Verdict::Succeeded {
+            let lifetime = Lifetime { until, boot };
+            self.evicted
+                .add(&outcome.key, outcome.expires, lifetime, store);
+        }
+    }
+
+    /// Returns the outcomes and the evicted keys that match a query with a key, and that an app may delete.
+    pub(super) fn deletable(
+        &self,
+        io: &Io,
+        app: &AppId,
+        query: &JobQuery,
+    ) -> (Vec<JobId>, Vec<EvictedKey>) {
+        let (name, key) = (query.name.as_deref(), query.key.as_deref());
+        let is_wanted =
+            |verdict: Verdict| query.stages.is_empty() || query.stages.contains(&verdict.stage());
+        let outcomes = key.into_iter().flat_map(|key| self.retention.with_key(key));
+        let outcomes = outcomes.filter(|outcome| {
+            let summary = &outcome.record.summary;
+            let job = Subject {
+                name: &outcome.key.name,
+                key,
+                scope: outcome.key.scope.as_ref(),
+                from: summary.from.as_ref().unwrap_or(io.node.app_id()),
+            };
+            name.is_none_or(|name| name == job.name)
+                && is_wanted(summary.verdict)
+                && access::allows(io, app, JobAction::Control, job, false)
+        });
+        let keys = self.evicted.all().deletable(io, app, name, key);
+        let keys = keys.filter(|_| is_wanted(Verdict::Succeeded));
+        (
+            outcomes.map(|it| it.id).collect(),
+            keys.map(|(key, _)| key).collect(),
+        )
+    }
+
+    pub(super) fn delete(
+        &mut self,
+        io: &mut Io,
+        (outcomes, keys): (Vec<JobId>, Vec<EvictedKey>),
+        jobs: &JobTable,
+        store: &mut Store,
+    ) {
+        for id in outcomes {
+            self.forget(id, jobs, store);
+        }
+        for key in keys {
+            self.evicted.remove(&key, store);
+        }
+        self.expire(io, jobs, store);
     }
 
     pub(super) fn expire(&mut self, io: &mut Io, jobs: &JobTable, store: &mut Store) {
@@ -187,7 +284,12 @@ impl Outcomes {
         {
             self.forget(oldest.id, jobs, store);
         }
-        let next = self.retention.oldest().map(|oldest| oldest.expires);
+        while let Some((_, key)) = self.evicted.oldest().filter(|(at, _)| *at <= io.now) {
+            self.evicted.remove(&key, store);
+        }
+        let outcome = self.retention.oldest().map(|oldest| oldest.expires);
+        let key = self.evicted.oldest().map(|(at, _)| at);
+        let next = outcome.into_iter().chain(key).min();
         io.set(&mut self.retention_alarm, Timer::Retention, next);
         if !self.has_restored_outcomes() {
             io.set(&mut self.uptime_alarm, Timer::Uptime, None);
@@ -197,12 +299,12 @@ impl Outcomes {
         }
     }
 
-    fn forget(&mut self, id: JobId, jobs: &JobTable, store: &mut Store) -> Option<JobKey> {
-        let key = self.retention.remove(id)?.key;
-        if jobs.find(&key).is_none() {
-            self.revert(&key, store);
+    fn forget(&mut self, id: JobId, jobs: &JobTable, store: &mut Store) -> Option<Box<Retained>> {
+        let outcome = self.retention.remove(id)?;
+        if jobs.find(&outcome.key).is_none() {
+            self.revert(&outcome.key, store);
         }
-        Some(key)
+        Some(outcome)
     }
 
     /// Removes the previous outcome of a key whose new job has been accepted.
@@ -237,10 +339,12 @@ impl Outcomes {
     /// Corrects the stored times after a step of the wall clock.
     pub(super) fn handle_clock_step(
         &mut self,
-        clock: &WallClock,
+        [old, clock]: [&WallClock; 2],
+        now: Instant,
         jobs: &JobTable,
         store: &mut Store,
     ) {
+        self.evicted.handle_clock_step([old, clock], now, store);
         for outcome in self.retention.iter_mut() {
             outcome.record.summary.until = clock.micros(outcome.fresh_until);
             if store.is_open() && jobs.find(&outcome.key).is_none() {
@@ -251,12 +355,28 @@ impl Outcomes {
 
     // ---- uptime
 
-    pub(super) fn restore_uptime(&mut self, io: &Io, boots: Boots, records: &[(JobKey, Record)]) {
+    /// Takes over a store's running time and evicted keys. Its outcomes must then be [retained](Self::retain).
+    pub(super) fn restore(
+        &mut self,
+        io: &Io,
+        boots: Boots,
+        records: &[(JobKey, Record)],
+        mut evicted: Vec<(EvictedKey, Lifetime)>,
+        store: &mut Store,
+    ) {
         let outcomes = records.iter().filter_map(|(_, record)| match record {
             Record::Finished(job) => Some((job.summary.boot, job.summary.until)),
             Record::Unfinished(_) | Record::Unreadable(_) => None,
         });
-        self.uptime = Uptime::new(io.now, self.period, boots, outcomes);
+        let keys = evicted.iter().map(|(_, it)| (it.boot, it.until));
+        self.uptime = Uptime::new(io.now, self.period, boots, outcomes.chain(keys));
+        // The keys of one boot expire together. A microsecond between them keeps the order in which they are displaced.
+        evicted.sort_by_key(|(_, it)| std::cmp::Reverse((it.boot, it.until)));
+        for (newer, (key, lifetime)) in (1..).zip(evicted) {
+            let remaining = self.uptime.remaining(lifetime.boot);
+            let expires = io.after(remaining.saturating_sub(Duration::from_micros(newer)));
+            self.evicted.restore(key, expires, lifetime, store);
+        }
     }
 
     /// Begins to count, once all outcomes have been restored.
@@ -283,7 +403,12 @@ impl Outcomes {
     }
 
     fn has_restored_outcomes(&self) -> bool {
-        let oldest = self.retention.oldest();
-        oldest.is_some_and(|oldest| oldest.record.summary.boot != self.uptime.boot)
+        let outcome = self.retention.oldest().map(|it| it.record.summary.boot);
+        let key = self.evicted.oldest();
+        let key = key.and_then(|(_, key)| Some(self.evicted.all().get(&key)?.boot));
+        outcome
+            .into_iter()
+            .chain(key)
+            .any(|boot| boot != self.uptime.boot)
     }
 }

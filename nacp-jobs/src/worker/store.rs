@@ -10,8 +10,11 @@ use super::state::Input;
 use crate::effect::{Change, Effect};
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer};
+use crate::owner::evicted::EvictedKey;
 use crate::owner::journal::{Journal, Waiter};
-use crate::owner::record::{ABORTED, Field, Finished, Summary, UPTIME, entry_key};
+use crate::owner::record::{
+    ABORTED, Field, Finished, Lifetime, Summary, UPTIME, entry_key, evicted_entry,
+};
 use crate::owner::uptime::Boots;
 use crate::wire::encode;
 
@@ -159,6 +162,12 @@ impl Store {
         }
     }
 
+    pub(super) fn save_evicted(&mut self, key: &EvictedKey, lifetime: Option<&Lifetime>) {
+        if let Some(journal) = &mut self.journal {
+            journal.put(evicted_entry(key), lifetime.map(encode));
+        }
+    }
+
     pub(super) fn save_boots(&mut self, boots: Option<&Boots>) {
         if let Some(journal) = &mut self.journal {
             journal.put(UPTIME.to_vec(), boots.map(encode));
@@ -171,6 +180,13 @@ impl Store {
     pub(super) fn wait(&mut self, id: JobId, job: &Job, waiter: Waiter) {
         if let Some(journal) = self.journal.as_mut().filter(|_| job.is_storable()) {
             journal.wait(id, waiter);
+        }
+    }
+
+    /// Has a deletion wait for the changes made so far.
+    pub(super) fn await_deletion(&mut self, id: JobId) {
+        if let Some(journal) = &mut self.journal {
+            journal.wait(id, Waiter::Delete);
         }
     }
 

@@ -9,6 +9,16 @@ use crate::stored::Record;
 
 pub(crate) type Situation = (&'static str, fn(&Fact) -> bool);
 
+pub(crate) const EVICTIONS: &[Situation] = &[
+    ("evicted key", |it| {
+        matches!(it, Fact::Stored(_, Record::Evicted))
+    }),
+    (
+        "expired",
+        |it| matches!(it, Fact::Finished { reply, .. } if reply.is("expired")),
+    ),
+];
+
 macro_rules! situations {
     ($($name:literal: $pattern:pat $(if $guard:expr)?,)+) => {
         pub(crate) const SITUATIONS: &[Situation] = &[$(($name, |fact| matches!(fact, $pattern $(if $guard)?))),+];

@@ -52,6 +52,11 @@ fn every_seed_keeps_the_invariants_with_a_real_backoff() {
     run_seeds(generate::backoff, &[], &[]);
 }
 
+#[test]
+fn every_seed_keeps_the_keys_of_evicted_successes() {
+    run_seeds(generate::eviction, &[], coverage::EVICTIONS);
+}
+
 fn run_seeds(
     scenario: fn(u64) -> Scenario,
     rare_seeds: &'static [u64],

@@ -1,11 +1,14 @@
 //! An independent reader of the record format.
 
 use std::collections::BTreeMap;
+use std::hash::Hasher as _;
 
 use nacp_jobs::{Change, Failure, HubIndex};
 use nacp_proto::{MessageId, Payload};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+
+use crate::scenario::{DAMAGED, JOBS, KEYS};
 
 pub(crate) type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -18,6 +21,8 @@ pub(crate) const SUMMARY: u8 = 7;
 pub(crate) const SCOPE: u8 = 0xff;
 /// The key of the one entry that belongs to no job.
 pub(crate) const UPTIME: &[u8] = b"uptime";
+/// Begins the entry of an evicted key.
+pub(crate) const EVICTED: &[u8] = b"Evicted";
 
 /// What a store holds under one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +37,8 @@ pub(crate) enum Record {
     Succeeded(usize),
     Failed(usize),
     Aborted,
+    /// Only the key of a success.
+    Evicted,
 }
 
 impl Record {
@@ -52,10 +59,26 @@ pub(crate) fn entry_key(field: u8, name: &str, key: &str) -> Vec<u8> {
 
 /// Returns the job name and the idempotency key.
 pub(crate) fn parse_key(entry: &[u8]) -> (&str, &str) {
+    if let Some(evicted) = entry.strip_prefix(EVICTED) {
+        return parse_evicted(evicted);
+    }
     let unscoped = entry[5..].split(|byte| *byte == SCOPE).next().unwrap();
     std::str::from_utf8(unscoped)
         .unwrap()
         .split_at(entry[4].into())
+}
+
+/// Recognizes a key by the first half of its hash.
+#[expect(deprecated, reason = "the format has this algorithm")]
+fn parse_evicted(entry: &[u8]) -> (&'static str, &'static str) {
+    let (name, _, [hash, _]): (String, Option<String>, [u32; 2]) = decode(entry);
+    let has_hash = |key: &&str| {
+        let mut hasher = std::hash::SipHasher::new();
+        hasher.write(key.as_bytes());
+        hasher.finish() >> 32 == u64::from(hash)
+    };
+    let name = JOBS.into_iter().find(|it| *it == name).unwrap();
+    (name, KEYS.into_iter().find(has_hash).unwrap_or(DAMAGED))
 }
 
 pub(crate) fn read(entries: &Entries, name: &str, key: &str) -> Record {
@@ -83,7 +106,11 @@ pub(crate) fn read(entries: &Entries, name: &str, key: &str) -> Record {
         };
     }
     let Some(result) = field(RESULT) else {
-        return Record::Absent;
+        let mut evicted = entries.keys().filter(|it| it.starts_with(EVICTED));
+        return match evicted.any(|it| parse_key(it) == (name, key)) {
+            true => Record::Evicted,
+            false => Record::Absent,
+        };
     };
     match field(SUMMARY)
         .map(|summary| decode::<Summary>(summary).verdict)

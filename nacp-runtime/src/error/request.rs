@@ -57,8 +57,8 @@ pub enum RequestError {
     /// The result cannot be deserialized as the requested type.
     #[error("cannot read the result: {0}")]
     Decode(PayloadReadError),
-    /// The worker accepted the job and no longer has it: its outcome expired before this caller returned, or the store was
-    /// replaced. The job was not run again.
+    /// The worker accepted the job and no longer has it: its outcome expired before this caller returned, the store was
+    /// replaced, or the key has succeeded and its result was evicted. The job was not run again.
     #[error("expired: {0}")]
     Expired(Rejection),
     /// The timeout expired, and this was the last refusal: of a load-balanced request, or of this app by one behind a gateway. A later

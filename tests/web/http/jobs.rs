@@ -76,10 +76,10 @@ async fn a_key_whose_result_was_evicted_is_gone_and_does_not_run_again() {
     let request = request.header("idempotency-key", "a");
     assert_eq!(request.clone().send().await.json(200), receipt("ann", 1));
     for repeat in [request, site.request("GET", "/api/Shop.place?key=a")] {
-        assert_eq!(repeat.send().await.json(410)["reason"], "expired");
+        repeat.send().await.problem(410, "expired");
     }
     let abort = site.request("DELETE", "/api/Shop.place?key=a").send().await;
-    assert_eq!(abort.json(409)["reason"], "finished");
+    abort.problem(409, "finished");
     assert_eq!(site.store.started().len(), 1);
 }
 

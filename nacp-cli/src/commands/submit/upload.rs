@@ -51,7 +51,7 @@ impl Tally {
         for Conflict { place, key, .. } in &self.first_conflicts {
             let key = escaped(key);
             notes.line(format_args!(
-                "{place}: the key {key} is in use with another argument"
+                "{place}: the key {key} is in use with another argument, or by an evicted result"
             ));
         }
         if self.conflicts == 0 {

@@ -57,7 +57,7 @@ pub(super) const KINDS: &[Known] = &[
         met: Met::Answer,
         meaning: "The `kind` of a failure: the app no longer has the job or its outcome.",
         heals: "Not by itself.",
-        advice: "run the job again; `keep-results` sets how long a hub keeps outcomes",
+        advice: "to run the job again, free its key with `nacp-cli delete`; a hub's `keep-results`, `max-results` and `max-result-bytes` limit what it retains",
     },
     Known {
         word: "quarantined",

@@ -67,7 +67,7 @@ pub(super) const TRAFFIC: &[Known] = &[
         met: Met::Answer,
         meaning: "This idempotency key belongs to a running job or a retained result with a different \
          argument.",
-        heals: "When the result expires, by default 10 minutes after the job succeeds, or 7 days at a hub.",
+        heals: "When the result expires, by default 24 hours after the job succeeds, or 7 days at a hub.",
         advice: "to join that job, pass the same argument or none; to start another, use a new key",
     },
     Known {

@@ -27,7 +27,7 @@ pub struct SubmitReport {
     pub created: u64,
     /// The jobs that it already had, in any stage. They were only added to the batch.
     pub existing: u64,
-    /// The jobs that were left out, because their keys are in use with other arguments.
+    /// The jobs that were left out, because their keys are in use with other arguments, or by successes whose outcomes were evicted.
     pub conflicts: u64,
     /// The position, from 0, and the key of the first 100 conflicts.
     pub first_conflicts: Vec<(u64, String)>,

@@ -10,8 +10,9 @@ use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use nacp_proto::{MessageId, Payload};
 
 use super::segment::{CAPACITY, Member, Segment};
-use super::stub::{Stub, hash_id, hash_job_key, hash_key};
+use super::stub::{Stub, hash_id};
 use crate::ids::{JobId, JobKey};
+use crate::owner::hash::{hash_job_key, hash_key};
 
 /// Segment numbers are below this, and are used again.
 pub(in crate::hub) const SEGMENT_NUMBERS: u32 = u32::MAX / CAPACITY as u32;

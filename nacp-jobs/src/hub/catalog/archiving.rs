@@ -6,11 +6,12 @@ use nacp_proto::{Payload, Text};
 
 use super::archive::{Archive, Tuning};
 use super::segment::{CAPACITY, Member, PastAttempts, Segment};
-use super::stub::{Outline, Stub, hash_id, hash_job_key};
+use super::stub::{Outline, Stub, hash_id};
 use super::{Catalog, Departure, Job};
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
 use crate::ids::JobId;
+use crate::owner::hash::hash_job_key;
 
 impl Catalog {
     /// Counts the outcomes of a stored segment. `expiry` gets the boot and the date at which one finished.

@@ -14,9 +14,10 @@ use hashbrown::HashMap;
 use nacp_proto::{AppId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
-use super::stub::{Class, Outline, Stub, hash};
+use super::stub::{Class, Outline, Stub};
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
+use crate::owner::hash::hash;
 use crate::owner::record::Verdict;
 use crate::wire::encode;
 use crate::wire::history::AttemptEnd;

@@ -1,13 +1,13 @@
 //! What stays in memory of an archived job: enough to find, count, filter and delete it.
 
-use std::hash::Hasher as _;
 use std::num::NonZeroU64;
 
 use nacp_proto::{MessageId, Text};
 use serde::{Deserialize, Serialize};
 
 use crate::hub::job::record::Record;
-use crate::ids::{JobId, JobKey};
+use crate::ids::JobId;
+use crate::owner::hash::{hash, hash_job_key};
 use crate::owner::record::Verdict;
 
 #[derive(Debug, Clone, Copy)]
@@ -136,28 +136,6 @@ impl Stub {
             chunks: row[61],
         }
     }
-}
-
-/// SipHash-2-4 with a zero key. Hashes are stored, and a forged collision costs only a read.
-#[expect(deprecated, reason = "the algorithm of its replacement may change")]
-pub(super) fn hash(parts: &[&[u8]]) -> u64 {
-    let mut hasher = std::hash::SipHasher::new();
-    parts.iter().for_each(|part| hasher.write(part));
-    hasher.finish()
-}
-
-pub(super) fn hash_key(key: &str) -> [u32; 2] {
-    let hash = hash(&[key.as_bytes()]);
-    [(hash >> 32) as u32, hash as u32]
-}
-
-/// The first half depends only on the idempotency key, so that a job can be found without its name and its scope.
-pub(super) fn hash_job_key(JobKey { name, key, scope }: &JobKey) -> [u32; 2] {
-    let ([first, second], scope) = (hash_key(key), scope.as_deref().unwrap_or_default());
-    [
-        first,
-        second ^ hash(&[name.as_bytes(), &[0xff], scope.as_bytes()]) as u32,
-    ]
 }
 
 pub(super) fn hash_id(id: &MessageId) -> u64 {

@@ -1,6 +1,7 @@
 //! Builds the ledger from a store.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Ledger;
@@ -15,6 +16,7 @@ use crate::hub::storage::Store;
 use crate::hub::storage::load::HubIndex;
 use crate::ids::JobId;
 use crate::io::Io;
+use crate::owner::evicted::{EvictedKeys, Evictions, MAX_PER_SHARE};
 
 impl Ledger {
     /// Takes what describes the store from `index`. The `jobs` must then be [restored](Self::restore).
@@ -50,6 +52,9 @@ impl Ledger {
             clock: Clock::new(io.now, unix),
             catalog: Catalog::new(&config.jobs, jobs),
             deferred: Deferred::default(),
+            evictions: Evictions::default(),
+            evicted: EvictedKeys::new(MAX_PER_SHARE),
+            last_batches: Arc::default(),
             is_closed: false,
             store,
             config,

@@ -82,7 +82,7 @@ impl Hub {
             match created {
                 Ok(Some(_)) => added.created += 1,
                 Ok(None) => added.existing += 1,
-                Err(Unserved::Refused(refusal)) if refusal.why() == Some(KEY_IN_USE) => {
+                Err(Unserved::Refused(refusal)) if is_conflict(&refusal) => {
                     added.conflicts.push(index)
                 }
                 Err(refusal) if index == 0 => return Err(refusal),
@@ -160,6 +160,11 @@ impl Hub {
         self.ledger.read_page(&values, reader);
         Ok(())
     }
+}
+
+/// An evicted key counts too: its argument cannot be compared, and the batch would lack its result.
+fn is_conflict(refusal: &Answer) -> bool {
+    refusal.why() == Some(KEY_IN_USE) || Failure::read(refusal.payload()).is(Failure::EXPIRED)
 }
 
 /// A page of results nests a record one level deeper than the lists for which its progress was checked.

@@ -185,7 +185,15 @@ impl Hub {
             let key = access::scoped(io, app, name.clone(), key.clone());
             let allows =
                 |key: &_, owner| access::allows_by_key(io, app, JobAction::Watch, key, owner);
-            let id = match self.ledger.catalog().find_for(io, app, &key) {
+            let found = self.ledger.catalog().find_for(io, app, &key);
+            if let Ok(found) = &found
+                && self.ledger.is_evicted(io, app, &key, found.map(|it| it.1))
+                && allows(&key, Some(app))
+            {
+                jobs.push(Holding::Succeeded);
+                continue;
+            }
+            let id = match found {
                 Ok(found) => found.and_then(|(id, Job { record, .. })| {
                     allows(&record.job_key(), Some(&record.from)).then_some(id)
                 }),

@@ -115,7 +115,8 @@ impl Hub {
         let is_busy = unfinished_job(&self.ledger, cursor).is_some();
         // A tick comes again only if the clock has been set back.
         let is_repeated = cursor.last.is_some_and(|(last, _)| last == tick);
-        if is_busy || is_repeated || self.ledger.catalog().find_for(io, own, &key)?.is_some() {
+        let has_run = is_repeated || self.ledger.is_evicted(io, own, &key, None);
+        if is_busy || has_run || self.ledger.catalog().find_for(io, own, &key)?.is_some() {
             cursor.skipped += 1;
             if cursor.skipped.is_power_of_two() {
                 tracing::warn!(

@@ -2,7 +2,7 @@
 //!
 //! Each format only adds to the previous one: log chunks in 2; a job's plan and paused queues in 3; dependencies, a schedule's pause or
 //! extra job, rates and a batch's losses in 4; segments of finished jobs in 5; the placeholder of an empty batch in 6; and the
-//! [scopes](crate::owner::scope) of users in 7, in which an earlier hub would not find a key. A hub raises
+//! [scopes](crate::owner::scope) of users in 7, in which an earlier hub would not find a key, and evicted keys. A hub raises
 //! its store to the current format when it starts.
 
 use std::collections::BTreeSet;
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::failure::Failure;
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
+use crate::owner::evicted::EvictedKey;
 use crate::owner::log::Log;
 use crate::owner::uptime::Boots;
 
@@ -97,6 +98,16 @@ impl Meta {
         }
     }
 }
+
+/// An evicted key, the dates at which its job was submitted and has finished, and its batches. It is an array, since it must be small
+/// enough for a full store.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::hub) struct Evicted(
+    pub(in crate::hub) EvictedKey,
+    pub(in crate::hub) u64,
+    pub(in crate::hub) u64,
+    pub(in crate::hub) Vec<Text>,
+);
 
 /// Returns a random number for one run of a hub.
 pub(in crate::hub) const fn run_of(instance: Instance) -> u64 {

@@ -7,6 +7,7 @@
 //! | `HNS`, that number | its stubs; format 5 |
 //! | `HO`, CBOR [batch, name, scope] | [`Losses`](crate::hub::catalog::Losses); format 4 |
 //! | `HP`, CBOR [name, concurrency key] | the date of the last start under a rate, until the next may follow; format 4 |
+//! | `HQ`, job number | [`Evicted`](super::format::Evicted), in place of that job; format 7 |
 //! | `HR`, job number | [`Record`] |
 //! | `HS`, schedule id | [`Cursor`](crate::hub::schedules::Cursor); format 3 |
 //! | `HT`, position, job number | the [`Record`] of a job that has [moved](super::relocation); format 3 |
@@ -31,6 +32,7 @@ pub(super) const MEMBERS: &[u8] = b"HNM";
 pub(super) const STUBS: &[u8] = b"HNS";
 pub(super) const LOSSES: &[u8] = b"HO";
 pub(super) const PACES: &[u8] = b"HP";
+const EVICTED: &[u8] = b"HQ";
 pub(super) const RECORDS: &[u8] = b"HR";
 pub(super) const SCHEDULES: &[u8] = b"HS";
 pub(super) const MOVED_RECORDS: &[u8] = b"HT";
@@ -126,6 +128,15 @@ pub(super) fn job_of_value(key: &[u8]) -> Option<JobId> {
 /// Chunks sort apart from the log that they follow, so that adding one does not rewrite its page.
 pub(super) fn chunk_key(job: JobId, index: u8) -> Vec<u8> {
     [b"HW", &job.0.to_be_bytes()[..], &[index]].concat()
+}
+
+pub(super) fn evicted_key(job: JobId) -> Vec<u8> {
+    [EVICTED, &job.0.to_be_bytes()].concat()
+}
+
+pub(super) fn job_of_evicted(key: &[u8]) -> Option<JobId> {
+    let number = key.strip_prefix(EVICTED)?.try_into().ok()?;
+    Some(JobId(u64::from_be_bytes(number)))
 }
 
 pub(super) fn losses_key(group: &Group) -> Vec<u8> {

@@ -9,8 +9,10 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::archived::Archived;
-use super::format::{FORMAT, Meta, StoreFormat};
-use super::keys::{LOSSES, Location, MEMBERS, META, PACES, SCHEDULES, STUBS, VALUES, segment_of};
+use super::format::{Evicted, FORMAT, Meta, StoreFormat};
+use super::keys::{
+    LOSSES, Location, MEMBERS, META, PACES, SCHEDULES, STUBS, VALUES, job_of_evicted, segment_of,
+};
 use super::relocation::{Leftovers, Relocation};
 use crate::hub::catalog::{Group, Job, Losses, Tuning};
 use crate::hub::config::HubConfig;
@@ -56,6 +58,7 @@ pub struct HubIndex {
     pub(in crate::hub) relocation: Relocation,
     pub(in crate::hub) cursors: BTreeMap<String, Cursor>,
     pub(in crate::hub) losses: Vec<(Group, Losses)>,
+    pub(in crate::hub) evicted: Vec<(JobId, Evicted)>,
     /// The date of each limiter's last start.
     pub(in crate::hub) paces: Vec<(Limiter, u64)>,
     pub(in crate::hub) owner: Option<AppId>,
@@ -176,9 +179,10 @@ impl HubIndex {
     #[doc(hidden)]
     pub fn discard_jobs(&mut self) {
         self.take_jobs();
+        self.evicted.clear();
     }
 
-    /// Adds the entry of a segment, a schedule, a batch or a rate. Returns `false` for any other.
+    /// Adds the entry of a segment, a schedule, a batch, a rate or an evicted key. Returns `false` for any other.
     fn add_state(&mut self, key: &[u8], value: Option<&Payload>) -> bool {
         if let Some(number) = segment_of(MEMBERS, key) {
             self.archived.add_members(number, value.cloned());
@@ -208,6 +212,14 @@ impl HubIndex {
                     Group { batch, name, scope },
                     losses.unwrap_or_else(Losses::damaged),
                 ));
+            }
+        } else if let Some(job) = job_of_evicted(key) {
+            match decode(value) {
+                Some(evicted) => self.evicted.push((job, evicted)),
+                None => tracing::error!(
+                    number = job.0,
+                    "the evicted key of this job is damaged, and can run again"
+                ),
             }
         } else if let Some(limiter) = key.strip_prefix(PACES) {
             // A damaged date counts as now, which can only delay a start.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::keys::{Location, MAX_CHUNKS, MEMBERS, chunk_key, losses_key};
+use super::keys::{Location, MAX_CHUNKS, MEMBERS, chunk_key, evicted_key, losses_key};
 use crate::effect::Change;
 use crate::hub::catalog::{Group, Losses};
 use crate::hub::job::record::Field;
@@ -151,5 +151,6 @@ fn keys_of(location: Location) -> impl Iterator<Item = Vec<u8>> {
     // A job would return from its leftovers if they outlasted its record.
     entries(location)
         .chain(chunks)
+        .chain([evicted_key(location.job)])
         .chain(entries(Location::original(location.job)))
 }

@@ -129,7 +129,7 @@ impl Worker {
         let own = earlier.map(|key| std::mem::replace(&mut keyed.key, key));
         let found = match self.jobs.find(&keyed.key) {
             Some(id) => Found::Unfinished(id, self.jobs.get(id).and_then(|job| job.digest)),
-            None => self.outcomes.find(&keyed, io.now),
+            None => self.outcomes.find(&keyed, &self.clock, io.now),
         };
         let allows = |action| self.may(io, &request.from, action, &keyed.key);
         match admission::decide(&keyed, found, allows)? {
@@ -230,7 +230,9 @@ impl Worker {
         }
         let owner = active
             .map(|job| &job.header.from)
-            .or_else(|| self.outcomes.owner(key));
+            .or_else(|| self.outcomes.owner(key))
+            // An evicted key names no app, and its scope is this app's.
+            .or_else(|| self.outcomes.is_evicted(key).then_some(app));
         access::allows_by_key(io, app, action, key, owner)
     }
 
@@ -303,7 +305,7 @@ impl Worker {
             } else if self.jobs.find(&key).is_some() {
                 Holding::Active
             } else {
-                self.outcomes.locate(&key, io.now)
+                self.outcomes.locate(&key, &self.clock, io.now)
             }
         };
         Located {

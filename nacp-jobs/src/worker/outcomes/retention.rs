@@ -84,6 +84,12 @@ impl Retention {
         )
     }
 
+    /// Returns the outcomes of any name and scope that have this idempotency key.
+    pub(super) fn with_key(&self, key: &str) -> impl Iterator<Item = &Retained> {
+        let candidates = self.by_key.candidates(key).filter_map(|id| self.get(id));
+        candidates.filter(move |outcome| outcome.key.key == key)
+    }
+
     pub(super) fn get(&self, id: JobId) -> Option<&Retained> {
         Some(self.outcomes.get(&id)?)
     }

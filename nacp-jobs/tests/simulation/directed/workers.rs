@@ -130,7 +130,7 @@ fn the_caller_with_the_most_outcomes_loses_its_oldest() {
         [4, 5, 6, 7].map(|call| world.reply(call)),
         [
             world.result(0),
-            Reply::error("not-found"),
+            Reply::error("expired"),
             world.result(2),
             world.result(3)
         ]

@@ -58,10 +58,29 @@ impl Oracle<'_> {
 
     fn check_commit(&self, entry: &Entry, key: Key, record: &Record) {
         let previous = self.record(key, entry);
-        if previous.is_outcome() && *record == Record::Absent {
+        let evicts = self.scenario.cluster.evicts();
+        require(
+            *record != Record::Evicted
+                || (evicts && matches!(previous, Record::Succeeded(_) | Record::Evicted))
+                || self
+                    .commits(entry.host, key, entry)
+                    .any(|(_, it)| *it == Record::Evicted),
+            "15.3.14 a key is evicted without cause",
+            entry,
+        );
+        let leaves_no_key = evicts && matches!(previous, Record::Failed(_) | Record::Aborted);
+        if previous.is_outcome() && *record == Record::Absent && !leaves_no_key {
+            // An evicted key lasts as long as its success would have.
+            let mut outcomes = self.commits(entry.host, key, entry).map(|(_, it)| it);
+            let outcome = match previous {
+                Record::Evicted => outcomes
+                    .find(|it| matches!(it, Record::Succeeded(_)))
+                    .unwrap(),
+                _ => previous,
+            };
             let (first, _) = self
                 .commits(entry.host, key, entry)
-                .filter(|(_, found)| *found == previous)
+                .filter(|(_, found)| *found == outcome)
                 .last()
                 .unwrap();
             // A write that took effect but was reported as failed is undone.
@@ -90,6 +109,7 @@ impl Oracle<'_> {
                 .any(|(commit, _)| self.is_acknowledged(commit));
         let is_kept = match record {
             Record::Absent | Record::Unfinished { .. } => is_same(record),
+            Record::Evicted => false,
             Record::Aborted => self
                 .before(entry)
                 .any(|earlier| matches!(&earlier.fact, Fact::Aborted(found) if found == request)),

@@ -137,7 +137,8 @@ impl Env {
     pub(super) fn damage(&mut self, host: Host) -> bool {
         let is_missing = self.rng.one_in(2);
         let entries = &mut self.machine(host).disk.entries;
-        let Some(first) = entries.keys().next().cloned() else {
+        let is_job = |key: &&Vec<u8>| !key.starts_with(stored::EVICTED);
+        let Some(first) = entries.keys().find(is_job).cloned() else {
             return false;
         };
         if entries

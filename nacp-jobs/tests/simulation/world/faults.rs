@@ -23,6 +23,7 @@ impl World {
             Action::Rewind { commits } => self.rewind(commits),
             Action::Steer { nth } => self.steer(nth),
             Action::Select { name, action } => self.select(name, action),
+            Action::Delete(key) => self.delete(host, key),
             Action::Prioritize(priority) => self.prioritize(priority),
             Action::PauseQueue(name) => self.set_paused(name, true),
             Action::PauseSchedule(is_paused) => {

@@ -1,4 +1,4 @@
-//! What a hub's operator does to many jobs at once.
+//! What an operator does to many jobs at once.
 
 use nacp_jobs::{BulkAction, HubConfigError, JobQuery, JobSelection, JobStage, wire};
 use nacp_proto::Payload;
@@ -6,7 +6,7 @@ use nacp_proto::Payload;
 use super::World;
 use super::process::Waiter;
 use crate::hub::State;
-use crate::scenario::{HUBS, TICK};
+use crate::scenario::{HUBS, Host, Key, TICK};
 
 impl World {
     pub(super) fn call_hub(&mut self, ability: &str, argument: &Payload) {
@@ -35,6 +35,20 @@ impl World {
             query.stages = vec![JobStage::Failed];
         }
         self.apply(&query, action);
+    }
+
+    pub(super) fn delete(&mut self, worker: Host, key: Key) {
+        let mut query = JobQuery::default();
+        query.key = Some(key.to_owned());
+        let request = JobSelection::new(&query, BulkAction::Delete).next_request();
+        self.with(worker, |process, env| {
+            let (token, request) = (process.token(Waiter::Signal), request.unwrap());
+            (process.endpoint).call_hub(env.now(), wire::SELECT, &request, token);
+        });
+    }
+
+    pub(crate) fn forgotten_keys(&self, host: Host) -> u64 {
+        self.processes[host].endpoint.health().forgotten_keys
     }
 
     pub(super) fn prioritize(&mut self, priority: i32) {

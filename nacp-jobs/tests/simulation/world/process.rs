@@ -241,9 +241,11 @@ impl Process {
                 self.settle(env, token, settlement == Settlement::Delivered)
             }
             Effect::Node(Event::Authorize(it)) => {
-                self.endpoint
-                    .node_mut()
-                    .handle_authorized(env.now(), it.id, Verdict::Admit)
+                // The ids of one prefix would have one share.
+                let mut terms = nacp_link::Terms::default();
+                terms.principal = Some(it.app.as_str().into());
+                let node = self.endpoint.node_mut();
+                node.handle_admitted(env.now(), it.id, Verdict::Admit, terms)
             }
             Effect::Node(Event::Request(request)) => self.serve(env, &request),
             Effect::Node(Event::Link(change)) => env.record(

@@ -1,0 +1,199 @@
+//! The keys of successes whose outcomes a limit has evicted, so that they do not run again (specification, 15.3.14).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use nacp_link::JobAction;
+use nacp_proto::{AppId, Text};
+use serde::{Deserialize, Serialize};
+
+use super::access::{self, Subject};
+use super::hash::hash_job_key;
+use super::shares::Shares;
+use crate::ids::JobKey;
+use crate::io::Io;
+
+/// The most keys of one share. All shares together have twice as many.
+pub(crate) const MAX_PER_SHARE: usize = 1 << 20;
+
+/// What many keys have in common.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Family {
+    name: Text,
+    scope: Option<Text>,
+}
+
+/// A key, of which a hub may have no more than the hash.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "StoredKey", into = "StoredKey")]
+pub(crate) struct EvictedKey {
+    hash: u64,
+    family: Arc<Family>,
+}
+
+/// The name, the scope and the hash.
+type StoredKey = (Text, Option<Text>, [u32; 2]);
+
+impl EvictedKey {
+    pub(crate) fn of(key: &JobKey) -> Self {
+        (key.name.clone(), key.scope.clone(), hash_job_key(key)).into()
+    }
+
+    pub(crate) fn scope(&self) -> Option<&Text> {
+        self.family.scope.as_ref()
+    }
+}
+
+impl From<StoredKey> for EvictedKey {
+    fn from((name, scope, [high, low]): StoredKey) -> Self {
+        Self {
+            hash: u64::from(high) << 32 | u64::from(low),
+            family: Arc::new(Family { name, scope }),
+        }
+    }
+}
+
+impl From<EvictedKey> for StoredKey {
+    fn from(EvictedKey { hash, family }: EvictedKey) -> Self {
+        let hash = [(hash >> 32) as u32, hash as u32];
+        (family.name.clone(), family.scope.clone(), hash)
+    }
+}
+
+/// Each key has a time of expiry, on its owner's clock, and a detail `D`.
+#[derive(Debug)]
+pub(crate) struct EvictedKeys<D> {
+    families: BTreeMap<Arc<Family>, BTreeMap<u64, (u64, D)>>,
+    shares: Shares<(u64, EvictedKey)>,
+    max_per_share: usize,
+    forgotten: u64,
+}
+
+impl<D> EvictedKeys<D> {
+    pub(crate) fn new(max_per_share: usize) -> Self {
+        Self {
+            families: BTreeMap::new(),
+            shares: Shares::default(),
+            max_per_share,
+            forgotten: 0,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.families.is_empty()
+    }
+
+    /// Returns how many keys the limits have displaced.
+    pub(crate) const fn forgotten(&self) -> u64 {
+        self.forgotten
+    }
+
+    pub(crate) fn find(&self, key: &JobKey) -> Option<&D> {
+        self.get(&(!self.is_empty()).then(|| EvictedKey::of(key))?)
+    }
+
+    pub(crate) fn get(&self, key: &EvictedKey) -> Option<&D> {
+        Some(&self.families.get(&key.family)?.get(&key.hash)?.1)
+    }
+
+    /// Returns the key that expires first, and when.
+    pub(crate) fn oldest(&self) -> Option<(u64, EvictedKey)> {
+        self.shares.oldest()
+    }
+
+    /// Adds a key, and returns the one that this displaces.
+    pub(crate) fn insert(
+        &mut self,
+        mut key: EvictedKey,
+        expiry: u64,
+        detail: D,
+    ) -> Option<(EvictedKey, D)> {
+        self.remove(&key);
+        let family = self.families.entry(key.family);
+        key.family = Arc::clone(family.key());
+        family.or_default().insert(key.hash, (expiry, detail));
+        self.shares.insert(key.scope(), (expiry, key.clone()), 0);
+        let of_all = || self.shares.excess(self.max_per_share.saturating_mul(2), 0);
+        let own = self.shares.excess_of(key.scope(), self.max_per_share);
+        let (_, displaced) = own.or_else(|| Some(of_all()?.0))?;
+        self.forgotten += 1;
+        if self.forgotten.is_power_of_two() {
+            tracing::warn!(
+                job = %displaced.family.name,
+                total = self.forgotten,
+                "forgetting keys that have succeeded, which can now run again; raise `max_results` or lower `keep_results`"
+            );
+        }
+        let detail = self.remove(&displaced)?;
+        Some((displaced, detail))
+    }
+
+    pub(crate) fn remove(&mut self, key: &EvictedKey) -> Option<D> {
+        let keys = self.families.get_mut(&key.family)?;
+        let (expiry, detail) = keys.remove(&key.hash)?;
+        if keys.is_empty() {
+            self.families.remove(&key.family);
+        }
+        self.shares.remove(key.scope(), (expiry, key.clone()), 0);
+        Some(detail)
+    }
+
+    pub(crate) fn for_each_mut(&mut self, mut change: impl FnMut(&EvictedKey, &mut D)) {
+        for (family, keys) in &mut self.families {
+            for (&hash, (_, detail)) in keys {
+                let family = Arc::clone(family);
+                change(&EvictedKey { hash, family }, detail);
+            }
+        }
+    }
+
+    /// Returns the keys that an app may delete, and that have this name and this idempotency key if those are given.
+    pub(crate) fn deletable(
+        &self,
+        io: &Io,
+        app: &AppId,
+        name: Option<&str>,
+        key: Option<&str>,
+    ) -> impl Iterator<Item = (EvictedKey, &D)> {
+        let families = self.families.iter().filter(move |(family, _)| {
+            let job = Subject {
+                name: &family.name,
+                key,
+                scope: family.scope.as_ref(),
+                // The app that has started it is not known, so only its user counts.
+                from: io.node.app_id(),
+            };
+            name.is_none_or(|name| name == job.name)
+                && access::allows(io, app, JobAction::Control, job, false)
+        });
+        families.flat_map(move |(family, keys)| {
+            let hashes = key.map_or(0..=u64::MAX, |key| {
+                let EvictedKey { hash, .. } = EvictedKey::of(&JobKey {
+                    name: family.name.clone(),
+                    key: Text::new(key),
+                    scope: family.scope.clone(),
+                });
+                hash..=hash
+            });
+            keys.range(hashes).map(move |(&hash, (_, detail))| {
+                let family = Arc::clone(family);
+                (EvictedKey { hash, family }, detail)
+            })
+        })
+    }
+}
+
+/// Logs the evictions of outcomes. An owner at its limit evicts one for each job, so only those that double the total are logged.
+#[derive(Debug, Default)]
+pub(crate) struct Evictions(u64);
+
+impl Evictions {
+    pub(crate) fn note(&mut self, limit: &str, key: Option<&JobKey>) {
+        self.0 += 1;
+        if self.0.is_power_of_two() {
+            let (job, key) = key.map(|it| (it.name.as_str(), it.key.as_str())).unzip();
+            let total = self.0;
+            tracing::warn!(job, key, limit, total, "evicting retained outcomes early");
+        }
+    }
+}
