@@ -94,7 +94,7 @@ async fn serve(
     println!("listening {}", app.listen_addresses()[0]);
 
     tokio::select! {
-        _ = stop.recv() => _ = app.drain(Duration::from_secs(30)).await,
+        _ = stop.recv() => drop(app.drain(Duration::from_secs(30)).await),
         // redb must be opened again after a failed write. The agents keep their readings meanwhile.
         result = writer => result??,
     }
