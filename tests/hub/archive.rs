@@ -72,7 +72,7 @@ async fn an_archived_outcome_answers_for_its_key_and_its_id() -> Outcome {
         // The failure has now been reported.
         cluster.restart_hub().await;
         let _job = submit(&caller, "broken").await;
-        assert_eq!(cluster.attempt(1).await.origin(), (1, None));
+        assert_eq!(cluster.attempt(1).await.origin(), (2, None));
         Ok(())
     })
     .await

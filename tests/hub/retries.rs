@@ -145,7 +145,7 @@ async fn a_reported_failure_runs_again_on_a_new_request(cluster: &mut Cluster) -
         .retry_from_checkpoint()
         .await?;
     let attempt = cluster.attempt(1).await;
-    assert_eq!(attempt.origin().1, None);
+    assert_eq!(attempt.origin(), (2, Some(1)));
     attempt.checkpoint(&5).await?;
     attempt.fail("broken");
     let attempt = cluster.attempt(3).await;
