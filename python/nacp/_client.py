@@ -11,6 +11,7 @@ from . import _options
 from ._core import Core, Headers, JobCore, Window
 from ._errors import Closed, Timeout, Undelivered
 from ._handlers import App
+from ._losses import leaving_block
 from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
 from ._records import (
     BatchInfo,
@@ -151,6 +152,8 @@ class Client(Peer):
     `timeout` defaults to that of `connect`, and `math.inf` is no limit. It applies to each request of a call that takes several, such
     as `history`, `submit` or `abort`. After a `Timeout` with the reason `unreachable`, that request was not sent and never will be.
     Where a call waits for a job or an event, the default limits only how long the peer may be unreachable.
+
+    A request that may have started in a process that is lost fails with `Undelivered`. With `idempotent`, it may run again in another.
     """
 
     def to(self, app: str) -> Client:
@@ -158,10 +161,16 @@ class Client(Peer):
         return Client(self._core.addressed_to(app))
 
     def call(
-        self, name: str, argument: object = NOTHING, *, timeout: Duration | None = None, headers: Headers | None = None
+        self,
+        name: str,
+        argument: object = NOTHING,
+        *,
+        timeout: Duration | None = None,
+        headers: Headers | None = None,
+        idempotent: bool = False,
     ) -> Any:
         """Calls an ability, and returns its result."""
-        return self._core.call(name, argument, timeout, headers).wait()
+        return self._core.call(name, argument, timeout, headers, idempotent).wait()
 
     def run(
         self,
@@ -171,6 +180,7 @@ class Client(Peer):
         key: str | None = None,
         timeout: Duration | None = None,
         headers: Headers | None = None,
+        idempotent: bool = False,
         **options: Unpack[JobOptions],
     ) -> Job:
         """Starts a job. `timeout` limits how long this app follows it, and the default of `connect` only this call.
@@ -178,9 +188,9 @@ class Client(Peer):
         With a `key` of up to 256 bytes, it returns once the peer has accepted the job, durably at a hub. The job then outlives this
         process and restarts of the peer, and the same key joins it or gets its retained result. A failed job whose error a caller
         has received runs again. Without a key, or through a gateway's choice, it returns once the request is queued;
-        with a timeout, it first waits for an offline peer. If such a job is never accepted, `result` raises or a warning is logged.
+        with a timeout, it first waits for an offline peer. If such a job is never accepted, `result` or `close` raises.
         """
-        return Job(self._core.run(name, argument, key, timeout, headers, options).wait())
+        return Job(self._core.run(name, argument, key, timeout, headers, idempotent, options).wait())
 
     def join(self, name: str, key: str, *, timeout: Duration | None = None) -> Job:
         """Follows an existing job by its key, or raises `NotFound`. It never starts one."""
@@ -194,6 +204,7 @@ class Client(Peer):
         key: Callable[[A], str] | None = None,
         window: int = 1000,
         timeout: Duration | None = None,
+        idempotent: bool = False,
         **options: Unpack[JobOptions],
     ) -> Iterator[Outcome]:
         """Runs a job for each argument, and yields the outcomes in input order. Nothing starts before it is iterated.
@@ -204,7 +215,7 @@ class Client(Peer):
         of the input is raised after the outcomes before it. `timeout` limits the wait for each outcome.
         """
         check_many(arguments, key)
-        jobs = Window(self._core, name, key, window, timeout, options)
+        jobs = Window(self._core, name, key, window, timeout, idempotent, options)
 
         def outcomes(is_last: bool) -> Iterator[Outcome]:
             while job := jobs.due(is_last):
@@ -345,20 +356,19 @@ class Client(Peer):
     def close(self, *, timeout: Duration | None = None) -> None:
         """Sends what is queued, disconnects, and releases the store. Jobs with keys continue.
 
-        It first gives the peer 2 s to accept the jobs of `run`, and logs the others. After `timeout` it disconnects at once.
+        It first gives the peer 2 s to accept the jobs of `run`. A slow link then has up to 60 s, and a silent one 10 s. After
+        `timeout` it disconnects at once. Raises `Undelivered` if a subscriber may have missed an event of `emit`, or a job was not
+        accepted and nobody has read its error. The client is closed in that case too.
         """
         deadline = deadline_of(limit_of(timeout, self._core.timeout))
-        try:
-            with contextlib.suppress(Closed, Timeout):
-                self._confirm_jobs(deadline)
-                self._core.drain(0).wait(until(deadline))
-        finally:
-            self._core.stop()
+        with self._core.closing(), contextlib.suppress(Timeout):
+            self._confirm_jobs(deadline)
+            self._core.terminate().wait(until(deadline))
 
     def _confirm_jobs(self, deadline: float) -> None:
-        for acceptance, seconds in self._core.unaccepted.waits(deadline):
+        for acceptance, seconds in self._core.losses.waits(deadline):
             acceptance.poll(seconds)
-        self._core.unaccepted.report()
+        self._core.losses.review()
 
     def __enter__(self) -> Self:
         return self
@@ -366,8 +376,9 @@ class Client(Peer):
     def __exit__(self, kind: type[BaseException] | None, *_: BaseException | TracebackType | None) -> None:
         # An unreachable peer would delay a graceful end.
         if kind is KeyboardInterrupt and not isinstance(self, Worker):
-            self._core.stop()
-        else:
+            with leaving_block(kind), self._core.closing():
+                return
+        with leaving_block(kind):
             self.close()
 
 
@@ -403,12 +414,12 @@ class Worker(Client):
     def close(self, finish_within: Duration = 0, *, timeout: Duration | None = None) -> None:
         """Drains: takes no more jobs, lets the running ones finish for a while, then interrupts them and hands them back.
 
-        Raises `Undelivered` if that has discarded a result, whose job may then run again. After `timeout`, which has no
-        default, it stops at once and raises `Timeout`.
+        Raises `Undelivered` if that has discarded a result, whose job may then run again, and as `Client.close` does.
+        After `timeout`, which has no default, it stops at once and raises `Timeout`.
         """
         deadline = deadline_of(limit_of(timeout))
         try:
-            with contextlib.suppress(Closed):
+            with self._core.closing():
                 if finish_within:
                     self._service.finish_jobs(finish_within).wait(until(deadline, undrained))
                 self._confirm_jobs(deadline)

@@ -13,7 +13,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, TypeVar
 
 from . import _logs, _native
-from ._errors import CLASSES, Aborted, BadArgument, Error, Expired, Failed, StartError, Timeout
+from ._errors import CLASSES, Aborted, BadArgument, Closed, Error, Expired, Failed, StartError, Timeout
+from ._losses import Losses
 from ._options import Duration, JobOptions, Query, job_options, millis, query
 from ._records import (
     BatchInfo,
@@ -29,7 +30,6 @@ from ._records import (
 )
 from ._steps import KeyOf, Pages, Selection, Upload, key_of
 from ._timeouts import Probe, Request, limit_of, while_reachable
-from ._unaccepted import Unaccepted
 from ._values import check_text, decode, encode
 from ._waiting import Limit, Operation, Reader, deadline_of, ignore, until, waits_of
 
@@ -55,7 +55,7 @@ class Core:
         self.to: str | None = None
         #: The app that it has connected to, which the library keeps redialling.
         self.dialled: str | None = None
-        self.unaccepted = Unaccepted(self.node.logs)
+        self.losses = Losses(self.node)
 
     @contextlib.contextmanager
     def stopping_on_error(self) -> Iterator[None]:
@@ -140,11 +140,14 @@ class Core:
         timeout = millis(limit) if limit < math.inf else None
         return encode({"to": self.to, "name": check_text(name, "name"), "timeout": timeout, **fields}, "options")
 
-    def call(self, name: str, argument: object, timeout: Duration | None, headers: Headers | None) -> Request[Any]:
+    def call(
+        self, name: str, argument: object, timeout: Duration | None, headers: Headers | None, idempotent: bool
+    ) -> Request[Any]:
         cbor, limit = encode(argument, "argument"), limit_of(timeout, self.timeout)
 
         def send(remaining: float) -> Operation[Any]:
-            return Operation(self.node.call(self.request(name, remaining, headers=headers), cbor), decode)
+            request = self.request(name, remaining, headers=headers, is_idempotent=idempotent)
+            return Operation(self.node.call(request, cbor), decode)
 
         reachable = self._reachable(None) if timeout is None and limit < math.inf else None
         return Request(send, limit, self._describe(None), reachable, self._refusal, is_self_timed=True)
@@ -156,9 +159,10 @@ class Core:
         key: str | None,
         timeout: Duration | None,
         headers: Headers | None,
+        idempotent: bool,
         options: JobOptions,
     ) -> Request[JobCore]:
-        fields = {"key": key, "headers": headers, "options": job_options(options)}
+        fields = {"key": key, "headers": headers, "is_idempotent": idempotent, "options": job_options(options)}
         cbor, limit = encode(argument, "argument"), limit_of(timeout, self.timeout)
         awaits_acceptance = key is not None and self.to is not None
         check_text(name, "name")
@@ -166,7 +170,7 @@ class Core:
         def read(native: _native.Job) -> JobCore:
             job = JobCore(native, name, self)
             if not awaits_acceptance:
-                self.unaccepted.add(name if key is None else f"{name} {key!r}", job)
+                self.losses.add_job(name if key is None else f"{name} {key!r}", job)
             return job
 
         def send(remaining: float) -> Operation[JobCore]:
@@ -194,7 +198,9 @@ class Core:
         return self.ask(lambda: self.node.subscribe(peer, pattern), lambda stream: Reader(stream.next, read), timeout)
 
     def emit(self, name: str, value: object) -> int:
-        return self.node.emit(name, encode(value, "event"))
+        if subscribers := self.node.emit(name, encode(value, "event")):
+            self.losses.add_event()
+        return subscribers
 
     def links(self) -> list[Link]:
         return [Link(**link) for link in Operation(self.node.links(), decode).wait()]
@@ -261,9 +267,22 @@ class Core:
         submitter = self._hub().submitter(name, encode(job_options(options), "options"), allow_empty)
         return Upload(functools.partial(self.ask, timeout=timeout), submitter, key, allow_empty)
 
-    def stop(self) -> None:
+    def terminate(self) -> Operation[None]:
+        return Operation(self.node.terminate(), ignore)
+
+    @contextlib.contextmanager
+    def closing(self) -> Iterator[None]:
+        """Ends the app after the block, however far that has come, and raises `Undelivered` for what may be lost."""
         try:
-            self.unaccepted.report()
+            try:
+                with contextlib.suppress(Closed):
+                    yield
+            except BaseException:
+                if error := self.losses.take():
+                    _logs.LOGGER.error("%s", error)
+                raise
+            if error := self.losses.take():
+                raise error
         finally:
             self.node.stop()
 
@@ -317,12 +336,20 @@ class Window:
     """The jobs of a `map` that have been started and not yet returned, in input order."""
 
     def __init__(
-        self, core: Core, name: str, key: KeyOf | None, size: int, timeout: Duration | None, options: JobOptions
+        self,
+        core: Core,
+        name: str,
+        key: KeyOf | None,
+        size: int,
+        timeout: Duration | None,
+        idempotent: bool,
+        options: JobOptions,
     ) -> None:
         if size < 1:
             raise ValueError("window must be at least 1")
         self._core, self._name, self._key, self._size = core, name, key, size
-        self._options, self._count = job_options(options), 0
+        self._fields = {"is_key_optional": not key, "is_idempotent": idempotent, "options": job_options(options)}
+        self._count = 0
         self._timeout = None if timeout is None else limit_of(timeout)
         self._jobs: deque[tuple[str, object, Operation[Any]]] = deque()
 
@@ -337,7 +364,7 @@ class Window:
         # Only a keyed job is resubmitted after a restart of its hub.
         key = key_of(self._key, argument) if self._key else str(uuid.uuid4())
         cbor = encode(argument, f"arguments[{self._count}]")
-        request = self._core.request(self._name, key=key, is_key_optional=not self._key, options=self._options)
+        request = self._core.request(self._name, math.inf, key=key, **self._fields)
         pending = self._core.node.complete(request, cbor)
         self._jobs.append((key, argument, Operation(pending, decode)))
         self._count += 1
@@ -359,4 +386,6 @@ class Window:
             return Outcome(key=key, argument=argument, ok=False, error=error.with_traceback(None))
 
     def clear(self) -> None:
+        if self._jobs:
+            self._core.losses.watch()
         self._jobs.clear()

@@ -170,6 +170,7 @@ class Upload:
     def report(self) -> Submitted:
         created, existing, conflicts, keys = self._counts
         if conflicts:
-            message = f"{conflicts} jobs were left out, since their keys are in use with other arguments or by evicted results: {keys[:5]}"
+            why = "their keys are in use with other arguments or by evicted results"
+            message = f"{conflicts} jobs were left out, since {why}: {keys[:5]}"
             raise Refused(f"{message}; {created} were created, and {existing} existed", "key-in-use")
         return Submitted(created, existing)

@@ -16,6 +16,7 @@ from ._client import JobHandle, Peer, check_drain, connecting, undrained
 from ._core import Core, Headers, Window
 from ._errors import Closed, Timeout
 from ._handlers import App
+from ._losses import leaving_block
 from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
 from ._records import BatchInfo, Event, Item, JobLog, JobRecord, LinkChange, Outcome, QueueInfo, Selected, Submitted
 from ._service import Service
@@ -141,10 +142,16 @@ class Client(Peer):
         return Client(self._core.addressed_to(app))
 
     async def call(
-        self, name: str, argument: object = NOTHING, *, timeout: Duration | None = None, headers: Headers | None = None
+        self,
+        name: str,
+        argument: object = NOTHING,
+        *,
+        timeout: Duration | None = None,
+        headers: Headers | None = None,
+        idempotent: bool = False,
     ) -> Any:
         """Calls an ability, and returns its result."""
-        return await self._core.call(name, argument, timeout, headers)
+        return await self._core.call(name, argument, timeout, headers, idempotent)
 
     async def run(
         self,
@@ -154,10 +161,11 @@ class Client(Peer):
         key: str | None = None,
         timeout: Duration | None = None,
         headers: Headers | None = None,
+        idempotent: bool = False,
         **options: Unpack[JobOptions],
     ) -> Job:
         """Starts a job. With a `key`, it returns once the peer has accepted it."""
-        return Job(await self._core.run(name, argument, key, timeout, headers, options))
+        return Job(await self._core.run(name, argument, key, timeout, headers, idempotent, options))
 
     async def join(self, name: str, key: str, *, timeout: Duration | None = None) -> Job:
         """Follows an existing job by its key."""
@@ -171,11 +179,12 @@ class Client(Peer):
         key: Callable[[A], str] | None = None,
         window: int = 1000,
         timeout: Duration | None = None,
+        idempotent: bool = False,
         **options: Unpack[JobOptions],
     ) -> AsyncIterator[Outcome]:
         """Runs a job for each argument, and yields the outcomes in input order."""
         check_many(arguments, key)
-        jobs = Window(self._core, name, key, window, timeout, options)
+        jobs = Window(self._core, name, key, window, timeout, idempotent, options)
         try:
             await jobs.start()
             remaining = _each(arguments)
@@ -305,19 +314,16 @@ class Client(Peer):
         return Stream(self._core.watch_links())
 
     async def close(self, *, timeout: Duration | None = None) -> None:
-        """Sends what is queued, disconnects, and releases the store."""
+        """Sends what is queued, disconnects, and releases the store. Raises `Undelivered` if jobs or events may be lost."""
         deadline = deadline_of(limit_of(timeout, self._core.timeout))
-        try:
-            with contextlib.suppress(Closed, Timeout):
-                await self._confirm_jobs(deadline)
-                await self._core.drain(0).wait_async(until(deadline))
-        finally:
-            self._core.stop()
+        with self._core.closing(), contextlib.suppress(Timeout):
+            await self._confirm_jobs(deadline)
+            await self._core.terminate().wait_async(until(deadline))
 
     async def _confirm_jobs(self, deadline: float) -> None:
-        for acceptance, seconds in self._core.unaccepted.waits(deadline):
+        for acceptance, seconds in self._core.losses.waits(deadline):
             await acceptance.poll_async(seconds)
-        self._core.unaccepted.report()
+        self._core.losses.review()
 
     async def __aenter__(self) -> Self:
         return self
@@ -325,8 +331,9 @@ class Client(Peer):
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         # Ctrl-C arrives as a cancellation, and an unreachable peer would delay a graceful end.
         if kind in (KeyboardInterrupt, asyncio.CancelledError) and not isinstance(self, Worker):
-            self._core.stop()
-        else:
+            with leaving_block(kind), self._core.closing():
+                return
+        with leaving_block(kind):
             await self.close()
 
 
@@ -350,13 +357,12 @@ class Worker(Client):
         """Drains: takes no more jobs, lets the running ones finish for a while, then interrupts them and hands them back."""
         deadline = deadline_of(limit_of(timeout))
         try:
-            with contextlib.suppress(Closed):
+            with self._core.closing():
                 if finish_within:
                     await self._service.finish_jobs(finish_within).wait_async(until(deadline, undrained))
                 await self._confirm_jobs(deadline)
                 check_drain(self._service, await self._service.drain().wait_async(until(deadline, undrained)))
         finally:
-            self._core.node.stop()
             await asyncio.to_thread(self._service.stop)
 
 

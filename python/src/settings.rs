@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ciborium::Value;
-use nacp::connection::{Reconnect, Tls};
+use nacp::connection::{OverflowPolicy, Reconnect, Tls};
 use nacp::hub::{HubConfig, HubJob, HubSchedule, JobOptions, Recurrence};
 use nacp::store::JobStore;
 use nacp::{AppId, Builder, NApp, Payload};
@@ -26,6 +26,8 @@ pub(crate) struct Settings {
     expose_auth: bool,
     #[serde(default)]
     metered: bool,
+    #[serde(default)]
+    strict: bool,
     proxy: Option<String>,
     tls: Option<TlsFiles>,
     #[serde(default)]
@@ -97,6 +99,9 @@ impl Settings {
         }
         if self.metered {
             builder = builder.metered();
+        }
+        if self.strict {
+            builder = builder.overflow(OverflowPolicy::Strict);
         }
         if let Some(proxy) = &self.proxy {
             builder = builder.proxy(proxy.parse().map_err(Failure::invalid)?);

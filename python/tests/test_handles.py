@@ -63,7 +63,8 @@ def test_a_wait_that_was_given_up_does_not_keep_a_job_handle(api, remote, caplog
     remote.process.send_signal(signal.SIGCONT)
     # The library reports the refusal only once the native handle is gone.
     assert "handle was dropped" in until(lambda: caplog.messages)[0]
-    complete(client.close())
+    with pytest.raises(nacp.Undelivered, match="1 that the log names"):
+        complete(client.close())
 
 
 def test_a_wait_that_was_given_up_does_not_keep_a_subscription(api, hub):

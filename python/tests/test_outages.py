@@ -4,6 +4,7 @@ import inspect
 import math
 import shutil
 import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
@@ -174,7 +175,10 @@ def test_a_run_without_a_key_or_a_timeout_returns_while_the_hub_is_down(api, rem
             job = pool.submit(lambda: complete(client.run("echo"))).result(PATIENCE / 6)
             assert complete(job.state()) != "finished"
         finally:
-            complete(client.close(timeout=0))
+            with pytest.raises(
+                nacp.Undelivered, match=r"1 jobs were not accepted, and may be lost: echo \(no response\)"
+            ):
+                complete(client.close(timeout=0))
 
 
 def test_a_run_without_a_key_waits_for_a_hub_that_is_down_if_it_has_a_timeout(remote):
@@ -191,7 +195,7 @@ import asyncio, sys, nacp
 hub = nacp.connect(sys.argv[1])
 print(flush=True)
 name, limit = input().split()
-nacp._unaccepted._ACCEPTING = limit = float(limit)
+nacp._losses._ACCEPTING = limit = float(limit)
 """
 ENDINGS = [
     "hub.run(name)",
@@ -199,33 +203,72 @@ ENDINGS = [
     "job = hub.run(name); hub.close(timeout=limit)",
     "hub.run(name); del hub",
     "twin = nacp.aio.Client(hub._core); job = asyncio.run(twin.run(name)); asyncio.run(twin.close(timeout=limit))",
+    "with hub: hub.run(name); hub._core.timeout = limit; sys.exit(0)",
 ]
+# An exception gives 1, and a client that was never closed 120.
+STATUSES = [120, 120, 1, 120, 1, 1]
 
 
-def test_a_job_that_was_never_accepted_is_reported_however_its_caller_ends(farm, remote):
+def test_a_job_that_was_never_accepted_fails_its_caller_however_that_ends(farm, remote):
     def callers():
         pipes = {"stdin": subprocess.PIPE, "stderr": subprocess.PIPE}
         started = [farm.python(LEAVING + ending, remote.address, **pipes) for ending in ENDINGS]
         assert [it.stdout.readline() for it in started] == ["\n"] * len(ENDINGS)
         return started
 
-    def errors(started, name, limit=PATIENCE):
+    def errors(started, statuses, name, limit=PATIENCE):
         with ThreadPoolExecutor(len(started)) as pool:
-            return list(pool.map(lambda it: it.communicate(f"{name} {limit}", PATIENCE)[1], started))
+            texts = list(pool.map(lambda it: it.communicate(f"{name} {limit}", PATIENCE)[1], started))
+        assert [it.returncode for it in started] == statuses, texts
+        return texts
 
-    assert errors(callers(), "echo") == [""] * len(ENDINGS)
+    assert errors(callers(), [0] * len(ENDINGS), "echo") == [""] * len(ENDINGS)
     with nacp.connect(remote.address) as client:
         assert client.queues()[0].queued == len(ENDINGS)
-    refused = errors(callers(), "typo")
-    assert [(text.count("may be lost"), "typo" in text) for text in refused] == [(1, True)] * len(ENDINGS), refused
+    for text in errors(callers(), STATUSES, "typo"):
+        assert (text.count("1 jobs were not accepted"), "typo" in text) == (1, True), text
     started = callers()
     remote.freeze()
-    first_lines = [text.splitlines()[:1] for text in errors(started, "echo", SHORT)]
-    assert first_lines == [["1 jobs were not accepted, and may be lost: echo (no response)"]] * len(ENDINGS)
+    for text in errors(started, STATUSES, "echo", SHORT):
+        assert text.count("1 jobs were not accepted, and may be lost: echo (no response)") == 1, text
+
+
+def test_a_failed_exit_status_still_lets_the_script_clean_up(farm, remote):
+    script = """
+import atexit, sys
+atexit.register(lambda: print("cleaned up", file=sys.stderr, flush=True))
+import nacp
+kept = open("kept", "w")
+kept.write("buffered")
+nacp.connect(sys.argv[1]).run("typo")
+"""
+    status, _, errors = farm.run(sys.executable, "-c", script, remote.address)
+    assert (status, errors.splitlines()[-1], (farm.folder / "kept").read_text()) == (120, "cleaned up", "buffered")
+
+
+def test_a_loss_does_not_replace_the_exception_that_ends_a_block(remote, caplog):
+    with pytest.raises(KeyError), nacp.connect(remote.address) as client:
+        raise KeyError(client.run("typo"))
+    assert [message.split(":")[0] for message in caplog.messages] == ["1 jobs were not accepted, and may be lost"]
+
+
+def test_close_raises_if_a_subscriber_may_have_missed_an_event(api, farm):
+    script = (
+        "import nacp, sys; events = nacp.connect(sys.argv[1], name='ann').subscribe('news'); print(flush=True); input()"
+    )
+    publisher = complete(api.work(nacp.App(), listen="127.0.0.1:0"))
+    subscriber = farm.python(script, publisher.target, stdin=subprocess.PIPE)
+    assert subscriber.stdout.readline() == "\n"
+    subscriber.kill()
+    until(lambda: [link.state for link in publisher.links()] == ["offline"])
+    assert publisher.emit("news", 1) == 1
+    with pytest.raises(nacp.Undelivered, match="1 subscribers may have missed events: ann"):
+        complete(publisher.close())
+    complete(publisher.close())
 
 
 def test_a_refusal_is_logged_once_its_handle_is_dropped_unless_it_was_read(remote, caplog):
-    with nacp.connect(remote.address) as client:
+    with pytest.raises(nacp.Undelivered, match="1 that the log names"), nacp.connect(remote.address) as client:
         read, unread = client.run("read"), client.run("unread")
         with pytest.raises(nacp.NotFound):
             read.result()
