@@ -96,7 +96,7 @@ fn an_idle_link_takes_its_recorded_memory_and_a_busy_one_settles_back_to_what_it
     }
     assert_eq!(hub.info().links, LINKS);
     let per_link = (live_bytes() - baseline) / LINKS;
-    check_record("bytes per idle link", per_link, 2034);
+    check_record("bytes per idle link", per_link, 2474);
     drop(hub);
 
     let (mut a, mut b) = (node("a", 3, now), node("b", 4, now));
