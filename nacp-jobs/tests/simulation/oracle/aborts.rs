@@ -112,7 +112,13 @@ impl Oracle<'_> {
             matches!(&arrival.fact, Fact::Received { call, mode: None, request: id } if id != request && self.shares_job(*call, run.call) && !self.scenario.calls[*call].is_join)
                 && arrival.host == entry.host && arrival.at >= entry.at
         });
-        if is_durable && self.is_within_retention(entry, run.start) {
+        // A later outcome evicts the abort, which leaves no key (15.3.14).
+        let mut later = self.history[entry.seq + 1..run.start.seq].iter();
+        let may_be_evicted = self.scenario.cluster.evicts()
+            && later.any(|it| {
+                it.host == entry.host && matches!(it.fact, Fact::Ended { .. } | Fact::Aborted(_))
+            });
+        if is_durable && !may_be_evicted && self.is_within_retention(entry, run.start) {
             require(is_explicit, "15.7.5 an aborted job is revived", run.start);
         }
     }
