@@ -38,6 +38,7 @@ fn debug_form(cell: &str) -> String {
     match unit {
         "s" => seconds(1),
         "min" => seconds(60),
+        "h" => seconds(3600),
         "days" => seconds(86_400),
         "KiB" => (number << 10).to_string(),
         "MiB" => (number << 20).to_string(),
@@ -80,7 +81,10 @@ fn link_options_match() {
 
 #[test]
 fn job_options_match() {
-    assert_eq!(table("Jobs"), fields(&nacp_jobs::Config::default(), &[]));
+    assert_eq!(
+        table("Jobs"),
+        fields(&nacp_jobs::Config::default(), &["max_evicted_keys"])
+    );
 }
 
 #[test]
