@@ -272,11 +272,8 @@ test("4.2.6: a `takeoverProbe` of zero refuses at once", async (t) => {
   assert.equal(await new Wire("peer", "app").register(app, NATIVE), "appId-in-use");
 });
 
-test("a heartbeat interval that was raised beyond the grace period causes one warning", (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
+test("a heartbeat interval that was raised beyond the grace period is refused", () => {
   const harmless = [{ grace: 1000 }, { heartbeatInterval: 120_000 }, { heartbeatInterval: Infinity }, { heartbeatInterval: 600_000, grace: 900_000 }];
-  for (const options of [...harmless, { heartbeatInterval: 120_001 }]) new NApp("app", options);
-  assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [
-    ["nacp: `heartbeatInterval` exceeds `grace`, so a short outage can end a link unnoticed: raise `grace` on both sides"],
-  ]);
+  for (const options of harmless) new NApp("app", options);
+  assert.throws(() => new NApp("app", { heartbeatInterval: 120_001 }), { name: "RangeError", message: /raise `grace` on both sides/ });
 });

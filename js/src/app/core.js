@@ -110,7 +110,7 @@ export class Core {
     this.options = Object.fromEntries(Object.entries(DEFAULTS).map(([name, time]) => [name, Math.min(Reflect.get(times, name) ?? time, MAX_TIMER)]));
     const { heartbeatInterval, grace } = this.options;
     if (heartbeatInterval > Math.max(DEFAULTS.heartbeatInterval, grace) && heartbeatInterval < MAX_TIMER) {
-      console.warn("nacp: `heartbeatInterval` exceeds `grace`, so a short outage can end a link unnoticed: raise `grace` on both sides");
+      throw new RangeError("`heartbeatInterval` exceeds `grace`, so a short outage could lose messages: raise `grace` on both sides");
     }
   }
 

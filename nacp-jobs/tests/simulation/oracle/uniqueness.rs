@@ -44,12 +44,13 @@ impl Oracle<'_> {
             }
         }
         self.check_resubmission(run, key, arrival);
-        self.check_failover(run);
+        self.check_failover(run, arrival);
     }
 
     /// A job that is not idempotent leaves a worker that still runs it only when their link has been dropped.
-    fn check_failover(&self, run: &Run<'_>) {
-        let mut earlier = self.runs_before(run.start).filter(|it| it.call == run.call);
+    fn check_failover(&self, run: &Run<'_>, arrival: &Entry) {
+        // A run that began after this request had arrived is the successor, and this one has been restored from a store.
+        let mut earlier = self.runs_before(arrival).filter(|it| it.call == run.call);
         let has_overtaken = earlier.any(|earlier| {
             earlier.start.host != run.start.host
                 && earlier.stop.seq > run.start.seq
