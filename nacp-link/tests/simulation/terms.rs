@@ -28,6 +28,9 @@ impl Run {
         terms.principal = (user > 0).then(|| user.to_string().into());
         // `verdict` has checked its secret.
         terms.is_id_verified = true;
+        // Without a principal, the user that the gateway names counts (20.1.5).
+        let is_gateways = user == 0 && asked.gateway.is_some();
+        let user = if is_gateways { process % 3 } else { user };
         terms.value = Some(PolicyValue::new(user));
         terms.expiry = self.lifetime().map(|lifetime| self.world.now() + lifetime);
         terms
