@@ -414,6 +414,7 @@ class Worker(Client):
     def close(self, finish_within: Duration = 0, *, timeout: Duration | None = None) -> None:
         """Drains: takes no more jobs, lets the running ones finish for a while, then interrupts them and hands them back.
 
+        Its handlers and its queued messages share `kill_after` and 5 s, and the messages have at least 10 s.
         Raises `Undelivered` if that has discarded a result, whose job may then run again, and as `Client.close` does.
         After `timeout`, which has no default, it stops at once and raises `Timeout`.
         """

@@ -194,6 +194,9 @@ class Service:
     def drain(self) -> Operation[int]:
         """Returns the number of results that a hub has not confirmed."""
         self._is_closing = True
+        if not self._offers:
+            # A publisher has no handlers, whose time limit would cut its flush short.
+            return Operation(self.core.node.terminate(), lambda _: 0)
         return self.core.drain(self._limits.kill_after + _COMMIT_TIME)
 
     def stop(self) -> None:
