@@ -271,7 +271,7 @@ impl Handlers {
     pub(crate) fn append(&mut self, others: Self) {
         let mut others = others.end_set();
         self.is_after_set = others.is_after_set;
-        self.misplaced = self.misplaced.take().or(others.misplaced.take());
+        self.misplaced = self.misplaced.take().or_else(|| others.misplaced.take());
         self.registrations.extend(others.into_registrations());
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 use nacp_proto::{AppId, Decl};
 use thiserror::Error;
 
-use crate::Rights;
+use crate::{Rights, User, Wish, rights};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -298,6 +298,17 @@ impl Config {
 
     pub(crate) const fn has_policy(&self) -> bool {
         matches!(self.admittance, Admittance::Ask)
+    }
+
+    #[inline]
+    pub(crate) fn allows(&self, user: &User, is_dialled: bool, wish: Wish<'_>) -> bool {
+        rights::allows(
+            self.permissions(),
+            self.has_policy(),
+            user,
+            is_dialled,
+            wish,
+        )
     }
 
     /// Returns the permissions set by [`rights`](Self::rights).

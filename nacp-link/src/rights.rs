@@ -4,7 +4,7 @@ use nacp_proto::{AppId, RequestKind};
 
 use crate::exposure::is_of_request;
 use crate::request::OPEN_STREAMS;
-use crate::{Config, Role, User};
+use crate::{Role, User};
 
 /// Begins the name of every built-in ability and job.
 pub(crate) const BUILT_IN: &str = "NApp.";
@@ -181,8 +181,14 @@ impl<'a> Wish<'a> {
 
 /// Returns whether a user may perform an action (specification, 20.2.2).
 #[inline]
-pub(crate) fn allows(config: &Config, user: &User, is_dialled: bool, wish: Wish<'_>) -> bool {
-    let (rights, is_local) = (config.permissions(), user.role == Role::Local);
+pub(crate) fn allows(
+    rights: Option<&dyn Rights>,
+    has_policy: bool,
+    user: &User,
+    is_dialled: bool,
+    wish: Wish<'_>,
+) -> bool {
+    let is_local = user.role == Role::Local;
     if is_local && rights.is_none() {
         return true;
     }
@@ -198,7 +204,7 @@ pub(crate) fn allows(config: &Config, user: &User, is_dialled: bool, wish: Wish<
         Wish::Call(_) | Wish::Run(_) => ruling(wish).unwrap_or(true),
         // These carry the progress, signals and result of any user's request.
         Wish::Hear(name) if is_of_request(name) => is_granted(wish) && is_granted(Wish::Steer("*")),
-        Wish::Hear(_) => ruling(wish).unwrap_or_else(|| is_dialled || !config.has_policy()),
+        Wish::Hear(_) => ruling(wish).unwrap_or_else(|| is_dialled || !has_policy),
         Wish::Steer(_) | Wish::BuiltIn(_) => is_granted(wish),
     }
 }

@@ -66,7 +66,7 @@ async fn an_abort_does_not_wait_for_a_reader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_timeout_aborts_the_job_even_if_it_starts_later() {
+async fn a_timeout_aborts_a_running_job_and_skips_a_queued_one() {
     let apps = Apps::new().await;
     for _ in 0..2 {
         let request = apps
@@ -79,12 +79,12 @@ async fn a_timeout_aborts_the_job_even_if_it_starts_later() {
             (vec![], "the request timed out".into())
         );
     }
-    for _ in 0..2 {
-        assert_eq!(
-            apps.handler().await.ctx.interrupted().await,
-            Interrupted::Aborted
-        );
-    }
+    assert_eq!(
+        apps.handler().await.ctx.interrupted().await,
+        Interrupted::Aborted
+    );
+    assert!(unless_blocked(apps.handler()).await.is_none());
+    assert_eq!(apps.client.jobs("server").await.unwrap(), []);
 }
 
 #[tokio::test(start_paused = true)]

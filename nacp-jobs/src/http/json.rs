@@ -66,12 +66,13 @@ pub fn write(payload: &Payload, reserve: Reserve<'_>) -> Result<Vec<u8>, Problem
 fn non_finite(mut cbor: &[u8]) -> Option<f64> {
     loop {
         let header = Decoder::from(&mut cbor).pull().ok()?;
-        match header {
-            Header::Float(float) if !float.is_finite() => return Some(float),
-            Header::Bytes(Some(length)) | Header::Text(Some(length)) => {
-                cbor = cbor.get(length..)?
-            }
-            _ => {}
+        if let Header::Float(float) = header
+            && !float.is_finite()
+        {
+            return Some(float);
+        }
+        if let Header::Bytes(Some(length)) | Header::Text(Some(length)) = header {
+            cbor = cbor.get(length..)?;
         }
     }
 }

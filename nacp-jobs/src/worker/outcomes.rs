@@ -246,7 +246,7 @@ impl Outcomes {
                 name: &outcome.key.name,
                 key,
                 scope: outcome.key.scope.as_ref(),
-                from: summary.from.as_ref().unwrap_or(io.node.app_id()),
+                from: summary.from.as_ref().unwrap_or_else(|| io.node.app_id()),
             };
             name.is_none_or(|name| name == job.name)
                 && is_wanted(summary.verdict)

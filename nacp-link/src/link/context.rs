@@ -10,7 +10,6 @@ use super::session::Session;
 use super::state::{RelayLimits, State};
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::out::Out;
-use crate::rights;
 use crate::wire_level::WireLevel;
 use crate::{Config, Undelivered, User, Wish};
 
@@ -57,7 +56,7 @@ impl Context {
     #[inline]
     pub(super) fn may(&self, action: Wish<'_>) -> bool {
         let user = self.user.as_ref();
-        user.is_some_and(|user| rights::allows(&self.config, user, self.is_dialled, action))
+        user.is_some_and(|user| self.config.allows(user, self.is_dialled, action))
     }
 
     /// Returns the largest message that both the app and its route accept.

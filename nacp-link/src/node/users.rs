@@ -7,7 +7,7 @@ use super::Node;
 use crate::consumer::Consumer;
 use crate::ids::LinkKey;
 use crate::link::Link;
-use crate::{Role, RunningId, User, Wish, rights};
+use crate::{Role, RunningId, User, Wish};
 
 /// What the permissions need to know of a link, for a request that may outlive it.
 #[derive(Debug, Clone)]
@@ -74,7 +74,7 @@ impl Node {
             None => self.links.of(app).is_some_and(Link::is_dialled),
         };
         let user = self.user_of(app);
-        user.is_some_and(|user| rights::allows(&self.config, user, is_dialled, wish))
+        user.is_some_and(|user| self.config.allows(user, is_dialled, wish))
     }
 
     /// Returns an app's present user, to [act as](Self::act_as) it later.
@@ -125,7 +125,7 @@ impl Node {
     #[doc(hidden)]
     pub fn is_outsider(&self, user: &User) -> bool {
         (user.has_principal() || user.role == Role::Stranger || user.is_web)
-            && !rights::allows(&self.config, user, false, Wish::Steer("*"))
+            && !self.config.allows(user, false, Wish::Steer("*"))
     }
 
     /// Returns who owns a verified user's jobs and keys.

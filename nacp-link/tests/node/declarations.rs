@@ -19,6 +19,7 @@ fn methods(count: usize, description: &str) -> Decl {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "any instant will do")]
 fn start(config: Config) -> Result<(), ConfigError> {
     Node::new(config, Instant::now(), 0.0, [0; 32]).map(drop)
 }

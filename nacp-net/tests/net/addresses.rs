@@ -190,7 +190,7 @@ fn a_target_has_a_remote_fallback_if_one_of_several_addresses_is_not_on_loopback
         ("hub@127.0.0.1:1,localhost:2", false),
         ("hub@127.0.0.1:1,example.org:2", true),
     ] {
-        let parsed: nacp_net::Target = target.parse().unwrap();
+        let parsed: Target = target.parse().unwrap();
         assert_eq!(parsed.has_remote_fallback(), expected, "{target}");
     }
 }

@@ -171,7 +171,7 @@ impl Hub {
         let found = found.filter(|_| !is_evicted);
         let allows = |action| {
             let owner = found.map(|(_, job)| &job.record.from);
-            let owner = owner.or(is_evicted.then_some(origin.from));
+            let owner = owner.or_else(|| is_evicted.then_some(origin.from));
             if origin.has_key {
                 let key = found.map_or_else(|| keyed.key.clone(), |(_, job)| job.record.job_key());
                 return access::allows_by_key(io, origin.from, action, &key, owner);

@@ -189,7 +189,7 @@ impl Way {
     fn watch_stall(&mut self, now: Instant) {
         let since = self.stalled_since.unwrap_or(now);
         self.longest_stall = self.longest_stall.max(now - since);
-        self.stalled_since = Some(since).filter(|_| self.outbox.iter().any(|it| !it.is_empty()));
+        self.stalled_since = self.outbox.iter().any(|it| !it.is_empty()).then_some(since);
     }
 
     /// Returns when the parts of a message leave the bottleneck, and when its end does.
