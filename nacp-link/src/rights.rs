@@ -204,7 +204,7 @@ pub(crate) fn allows(
         Wish::Call(_) | Wish::Run(_) => ruling(wish).unwrap_or(true),
         // These carry the progress, signals and result of any user's request.
         Wish::Hear(name) if is_of_request(name) => is_granted(wish) && is_granted(Wish::Steer("*")),
-        Wish::Hear(_) => ruling(wish).unwrap_or_else(|| is_dialled || !has_policy),
+        Wish::Hear(_) => ruling(wish).unwrap_or(is_dialled || !has_policy),
         Wish::Steer(_) | Wish::BuiltIn(_) => is_granted(wish),
     }
 }
