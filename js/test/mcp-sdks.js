@@ -79,7 +79,7 @@ test("a task has a finite TTL and a readable result", limit, async (t) => {
   const { task } = await tasks.callTool({ name: "scan", arguments: host });
   const done = await tasks.waitFor(task.taskId, { pollIntervalMs: 50 });
   assert.deepEqual(done.result.structuredContent, hostResult);
-  assert.equal(Date.parse(done.createdAt) + done.ttlMs, Date.parse(done.lastUpdatedAt) + 600_000);
+  assert.equal(Date.parse(done.createdAt) + done.ttlMs, Date.parse(done.lastUpdatedAt) + 24 * 3_600_000);
 });
 
 test("a cancelled task is still cancelled after a restart of the client", limit, async (t) => {

@@ -177,16 +177,28 @@ impl NApp {
                 .cloned()
                 .ok_or_else(|| Rejection::of(answer).into());
         }
-        self.request_raw(hub, ability, argument)
-            .headers(headers)
-            .await
-            .map_err(|error| {
-                let rejection = error
-                    .rejection()
-                    .filter(|_| wire::BATCH_ABILITIES.contains(&ability));
-                let refusal =
-                    rejection.and_then(|it| Failure::unsupported(it.why.as_deref(), &it.payload));
-                refusal.map_or(error, |refusal| Rejection::of(refusal).into())
-            })
+        let mut request = self.request_raw(hub, ability, argument).headers(headers);
+        // A repeated upload only finds its jobs existing, and the others change nothing.
+        if [
+            wire::ADD,
+            wire::BATCHES,
+            wire::FIND,
+            wire::HISTORY,
+            wire::LOG,
+            wire::QUEUES,
+            wire::RESULTS,
+        ]
+        .contains(&ability)
+        {
+            request = request.idempotent();
+        }
+        request.await.map_err(|error| {
+            let rejection = error
+                .rejection()
+                .filter(|_| wire::BATCH_ABILITIES.contains(&ability));
+            let refusal =
+                rejection.and_then(|it| Failure::unsupported(it.why.as_deref(), &it.payload));
+            refusal.map_or(error, |refusal| Rejection::of(refusal).into())
+        })
     }
 }

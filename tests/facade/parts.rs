@@ -60,22 +60,27 @@ over_both! {
     }
 
     async fn whoever_does_not_take_a_part_ends_alone_and_the_job_goes_on_for_others(net: Net) -> Outcome {
-        let job = async |ctx: JobContext, (): ()| {
+        let both_wait = std::sync::Arc::new(tokio::sync::Notify::new());
+        let job = async |both_wait: std::sync::Arc<tokio::sync::Notify>, ctx: JobContext, (): ()| {
+            both_wait.notified().await;
             ctx.part(&vec![7_u8; 100_000]).await?;
             Ok::<_, HandlerError>(())
         };
-        let worker = net.server("worker").job("large", job).start().await?;
-        let small = net.node("small").max_message_bytes(10_000).start().await?;
-        small.connect(target(&worker)).await?;
-        let mut job = small.run("worker", "large", &()).key("a").await?;
-        let error = within("the end", job.response::<()>()).await.unwrap_err();
-        assert_eq!(error.remote_error().unwrap(), "a part of the result was not delivered: too-large");
+        let worker = net.server("worker").job("large", (both_wait.clone(), job)).start().await?;
         let large = net.node("large").start().await?;
         large.connect(target(&worker)).await?;
         let mut job = large.run("worker", "large", &()).key("a").await?;
+        job.accepted().await?;
+        let small = net.node("small").max_message_bytes(10_000).start().await?;
+        small.connect(target(&worker)).await?;
+        let mut joined = small.run("worker", "large", &()).key("a").await?;
+        joined.accepted().await?;
+        both_wait.notify_one();
+        let error = within("the end", joined.response::<()>()).await.unwrap_err();
+        assert_eq!(error.remote_error().unwrap(), "a part of the result was not delivered: too-large");
         assert!(within("the part", job.next()).await.is_some_and(|item| item.is_part));
         within("the answer", job.response::<()>()).await?;
-        assert_eq!(job.is_joined(), Some(true));
+        assert_eq!(job.is_joined(), Some(false));
         Ok(())
     }
 

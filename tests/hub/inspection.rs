@@ -70,7 +70,7 @@ async fn an_inspection_of_postgres_leaves_the_active_hub_alone() -> Outcome {
     let mut jobs = hub.submitter("hub", "work", JobOptions::default().batch("june"));
     jobs.push(None, "before").await?;
     jobs.flush().await?;
-    assert_eq!(inspect(connect().await).await?, Some(6));
+    assert_eq!(inspect(connect().await).await?, Some(7));
     jobs.push(None, "after").await?;
     assert_eq!(jobs.flush().await?.total(), 2);
     Ok(())

@@ -337,7 +337,8 @@ async fn an_app_redials_within_two_seconds_while_it_has_a_job_or_its_outcome() {
             Ok::<_, HandlerError>(())
         };
         let server = site.server().await;
-        let agent = site.app("agent").job("work", work).start().await.unwrap();
+        let agent = site.app("agent").keep_results(HOUR / 6).job("work", work);
+        let agent = agent.start().await.unwrap();
         if is_forever {
             agent.connect(TARGET).forever().unwrap();
         } else {

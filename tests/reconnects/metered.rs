@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use nacp::connection::MemoryTransport;
 use nacp::monitor::LinkState;
-use nacp::{Builder, ConnectError, HandlerError, NApp, RequestError, Undelivered};
-use nacp_test_support::logs;
+use nacp::{Builder, ConnectError, HandlerError, NApp, RequestError};
 use nacp_test_support::network::{Interface, Network};
 use tokio::time::{Instant, sleep};
 
@@ -57,12 +56,13 @@ async fn a_command_waits_until_an_idle_device_has_noticed_its_outage() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_heartbeat_beyond_the_grace_period_loses_the_command_and_gets_a_warning() {
-    logs::capture();
-    let tune: Tune = |it| it.metered().reconnect_grace(7 * MINUTE);
-    let error = command_in_outage(tune).await.unwrap_err();
-    assert_eq!(error.undelivered(), Some(Undelivered::PeerGone));
-    logs::assert_logged(&["WARN", "heartbeat_interval=600s reconnect_grace=420s"]);
+async fn a_heartbeat_beyond_the_grace_period_fails_the_start() {
+    let builder = NApp::builder("device")
+        .metered()
+        .reconnect_grace(7 * MINUTE);
+    let error = builder.start().await.unwrap_err();
+    let expected = "Config(ShortGrace { heartbeat_interval: 600s, reconnect_grace: 420s })";
+    assert_eq!(format!("{error:?}"), expected);
 }
 
 #[tokio::test(start_paused = true)]

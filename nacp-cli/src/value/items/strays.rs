@@ -61,9 +61,10 @@ impl Strays {
 
 /// Returns whether `row` has a word, or nothing, in each column in which the rows `below` have numbers.
 fn is_units(row: &Row, below: &[Row]) -> bool {
+    let data: Vec<_> = below.iter().filter(|it| !is_named_totals(it)).collect();
     let has_numbers = |column: &usize| {
-        let cells = below.iter().filter(|it| !is_named_totals(it));
-        let mut values = cells
+        let mut values = data
+            .iter()
             .map(|it| it.text(*column))
             .filter(|it| !is_missing(it));
         values.next().is_some_and(is_number) && values.all(is_number)

@@ -57,6 +57,9 @@ async fn serve(name: &str, address: &str, mut input: Input) -> Result<()> {
     if address.contains('@') {
         app = builder.start().await?;
         app.connect(address).forever()?;
+    } else if address.starts_with("ws://") {
+        // Its clients come through a reverse proxy.
+        app = builder.admit_everybody().listen(address).start().await?;
     } else {
         app = builder.listen(address).start().await?;
     }

@@ -32,12 +32,12 @@ const BOUNDS: &[(&str, u64, u64)] = &[
     ("exempt: answer to an abort cut off", 0, 2),
     ("exempt: cut off", 300, 750),
     ("exempt: dropped with a limit", 10, 70),
-    ("exempt: failed in doubt", 50, 200),
+    ("exempt: failed in doubt", 100, 400),
     ("exempt: misbound", 0, 4),
     ("exempt: overtaken by a replay", 0, 10),
     ("exempt: poisoned by three restarts", 0, 1),
     ("exempt: queued in a link's backlog", 0, 1),
-    ("exempt: replayed", 5, 60),
+    ("exempt: replayed", 0, 20),
     ("exempt: resubmitted by key", 15, 80),
 ];
 
@@ -139,9 +139,9 @@ fn check_starts(record @ Record { plan, seen }: &Record, counts: &mut Counts) {
             .find(|it| it.id == first.request)
             .unwrap();
         if first.request == second.request {
-            // An unacknowledged request is replayed to a new instance (section 11).
+            // An unacknowledged request is replayed to a new instance only if it has a key (11.3).
             assert!(
-                counts.add("exempt: replayed", attempt.is_in_doubt),
+                counts.add("exempt: replayed", attempt.is_in_doubt && plan.has_key),
                 "9.2.13 a late copy starts: {record:?}"
             );
         } else {
