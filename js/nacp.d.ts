@@ -210,7 +210,8 @@ type JobHandlers<Api> = unknown extends Api ? Record<string, JobHandler> : { [N 
 /** Resource limits. Each is a positive integer or `Infinity`. */
 export interface Limits {
   /**
-   * Messages in the backlog of one link beyond which events and progress updates are dropped; 1024 by default. A higher value also
+   * Messages in the backlog of one link beyond which events and progress updates are dropped; 1024 by default. While the link is online,
+   * the backlog must also hold 16 KiB for each of them, and the newest event of each subscription is kept. A higher value also
    * allows that many unacknowledged messages, up to 3072, on a direct link to a native app. Otherwise 1024 or `foreignWindow` applies.
    */
   queueMaxCount?: number;
@@ -262,7 +263,7 @@ export interface Warning {
   /**
    * For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`.
    * `result-discarded` means that this worker has closed or lost its hub before that received an outcome, `undelivered` that a peer may have
-   * missed the last events before a `close` or `disconnect`, and `key-forgotten` that the key of an evicted success can run again.
+   * missed events before a `close` or `disconnect`, and `key-forgotten` that the key of an evicted success can run again.
    * Without `onwarning`, those, `not-accepted`, `watch-failed` (under `keepTrying`) and a `failed` with an `errorId` are written to the
    * console. `result-evicted` and `key-forgotten` are written each time their number has doubled.
    */
@@ -625,7 +626,7 @@ export class NApp<Api = unknown> {
   emit(name: string, payload?: unknown): void;
   /**
    * Shuts down gracefully: refuses new work, interrupts a hub's jobs and hands them back, waits for all other handlers, and calls
-   * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default), or if closing has lost events or jobs.
+   * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default), or if a peer has missed events or closing has lost jobs.
    * Within that time it also waits until its responses are acknowledged, except by a peer that has been offline for 15 s.
    *
    * With `finishWithin`, a hub's running jobs first get that long to finish without an interruption, and `timeout` counts from then.

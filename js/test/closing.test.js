@@ -67,7 +67,7 @@ test("12.5: a silent peer delays `close` by one timeout, and is reported on the 
   const warn = t.mock.method(console, "warn", () => {});
   const closed = watch(app.close());
   await advance(10_000);
-  assert.deepEqual([closed.state, warn.mock.calls.map((call) => call.arguments)], ["resolved", [['nacp: "peer" may have missed the last events']]]);
+  assert.deepEqual([closed.state, warn.mock.calls.map((call) => call.arguments)], ["resolved", [['nacp: "peer" may have missed events']]]);
 });
 
 for (const [what, before, expected] of [

@@ -181,9 +181,9 @@ export class Core {
     return apps.length === 0;
   }
 
-  /** @param {string[]} apps Those that have not confirmed their last events. The console gets one line for all. */
+  /** @param {string[]} apps Those that have lost events, or have not confirmed the last ones. The console gets one line for all. */
   reportUndelivered(apps) {
-    const text = `${JSON.stringify(apps[0])}${apps.length > 1 ? ` and ${apps.length - 1} more apps` : ""} may have missed the last events`;
+    const text = `${JSON.stringify(apps[0])}${apps.length > 1 ? ` and ${apps.length - 1} more apps` : ""} may have missed events`;
     apps.forEach((app, index) => this.warn({ name: "nacp:internal:backlog:warning", reason: "undelivered", app }, index === 0 ? text : undefined));
   }
 

@@ -1,7 +1,7 @@
 // What comes bit by bit and is read by `for await`.
 
 import { Queue } from "./collections.js";
-import { cooperate } from "./turn.js";
+import { cooperate, queueTask } from "./turn.js";
 import { keepUnproxied } from "./unproxied.js";
 
 /** Droppable items that may wait for their reader, and their estimated bytes. Beyond either, the oldest are dropped. */
@@ -18,6 +18,8 @@ export class Stream {
   hasEnded = false;
   #isReleased = false;
   #next = 0;
+  /** @type {"idle" | "keeping-up" | "catching-up"} A reader that was waiting gets a turn before anything is dropped for the count. */
+  #reader = "idle";
 
   /** How many items did not arrive, or had to make room; undefined if nobody knows. */
   missed = 0;
@@ -32,10 +34,19 @@ export class Stream {
       this.#next = seq + 1;
     }
     this.push(value, undefined, size);
+    const most = this.#droppable.length > MAX_ITEMS && this.#awaitsReader() ? Infinity : MAX_ITEMS;
     let dropped = 0;
-    for (; this.#droppable.length > (this.#bytes > MAX_BYTES ? 1 : MAX_ITEMS); dropped++) this.#bytes -= this.#droppable.shift().size;
+    for (; this.#droppable.length > (this.#bytes > MAX_BYTES ? 1 : most); dropped++) this.#bytes -= this.#droppable.shift().size;
     this.#miss(dropped);
     return dropped;
+  }
+
+  /** One read of a socket can bring more batched events than may wait, and no reader runs during it. */
+  #awaitsReader() {
+    if (this.#reader !== "keeping-up") return this.#reader === "catching-up";
+    this.#reader = "catching-up";
+    queueTask(() => this.#reader === "catching-up" && (this.#reader = "idle"));
+    return true;
   }
 
   /** Takes an item that is never dropped; `taken` is called when it has been read. */
@@ -54,6 +65,7 @@ export class Stream {
       this.#bytes += size;
       return (taken ? this.#kept : this.#droppable).push({ value, taken, size, order: this.#pushed++ });
     }
+    this.#reader = "keeping-up";
     taken?.();
     reader({ value, done: false });
   }

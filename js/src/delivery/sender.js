@@ -10,6 +10,8 @@ import { Outbox } from "./outbox.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
 export const CHUNK = 256 << 10;
+/** The bytes of notifies that count as one message in an online backlog. That is the size of a batch of events in Rust. */
+const BATCH_BYTES = 16 << 10;
 
 /** @typedef {{ id: string, bytes: Uint8Array, t?: number }} Outgoing An encoded message. `t` is the date of a request. */
 /** @typedef {{ isNative: boolean, instance?: string, link?: string }} Peer What the peer announced about itself. */
@@ -160,11 +162,13 @@ export class Sender {
     const { waiting, waitingBytes } = this.outbox;
     if (waiting === 0) return undefined;
     const { limits } = this.#napp;
-    if (waiting >= limits.queueMaxCount) return "queueMaxCount";
     if (waitingBytes + size > limits.queueMaxBytes) return "queueMaxBytes";
     // Another link may be paying for the updates that wait here. This one still gets no more room than it would have alone.
     const isWithinShare = 2 * waitingBytes + size <= limits.memoryMax;
-    return isWithinShare && this.#link.account.hasCapacity(size) ? undefined : "memoryMax";
+    if (!isWithinShare || !this.#link.account.hasCapacity(size)) return "memoryMax";
+    // A socket takes nothing while a loop emits, however fast its reader is.
+    const count = this.#link.state === "online" ? Math.min(waiting, waitingBytes / BATCH_BYTES) : waiting;
+    return count >= limits.queueMaxCount ? "queueMaxCount" : undefined;
   }
 
   /**

@@ -261,9 +261,11 @@ export class Link {
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
     const hadEvents = this.state !== "dropped" && outbox.hasUnconfirmedEvents;
+    const { hasDroppedEvents } = this.#responder;
     const error = this.state === "online" ? await this.#unregister(until) : undefined;
     this.drop("peer-gone");
     reportDiscarded();
+    if (hasDroppedEvents) return false;
     // A gateway answers for an app that it has lost.
     return !hadEvents || (!outbox.hasUnconfirmedEvents && error?.reason !== "no-route");
   }

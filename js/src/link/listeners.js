@@ -3,8 +3,16 @@
 
 import { fits } from "../wire/validation.js";
 
+/**
+ * @typedef {object} Listener
+ * @property {string} pattern
+ * @property {number} events How many have matched, including dropped ones.
+ * @property {() => void} release
+ * @property {string} [excess] The id of the newest notify that was queued beyond the cap.
+ */
+
 export class Listeners {
-  /** @type {Map<string, { pattern: string, events: number, release: () => void }>} */
+  /** @type {Map<string, Listener>} */
   #byId = new Map();
   #limits;
 

@@ -10,7 +10,7 @@ import { parsePayload, parsePeer } from "../wire/validation.js";
 
 /** @typedef {import("../jobs/run.js").Run} Run */
 /** @typedef {import("../delivery/sender.js").Outgoing} Outgoing */
-/** @typedef {import("../delivery/sender.js").LinkState & { decl: unknown, evict(limit: string): void, reportDrop(limit: string): void }} Base */
+/** @typedef {import("../delivery/sender.js").LinkState & { decl: unknown, evict(limit: string): void, reportDrop(limit?: string): void }} Base */
 /** @typedef {{ kind?: string, reason: string, limit?: string, note?: string, error?: string }} Refusal */
 /** @typedef {Base & { checkSubscriber?(): Refusal | undefined }} Link A client's has no check, since it dials its only peer. */
 
@@ -57,6 +57,9 @@ export class Responder {
   #sender;
   #calls;
   #warn;
+
+  /** Whether an event for the peer was dropped since the link began. */
+  hasDroppedEvents = false;
 
   /**
    * @param {App} napp
@@ -281,15 +284,40 @@ export class Responder {
    * @param {unknown} payload
    */
   emit(name, payload) {
+    /** @param {string} [limit] */
+    const refuses = (limit) => limit !== undefined && !(limit === "queueMaxCount" && this.#link.state === "online");
     for (const [id, listener] of this.#listeners) {
       if (!matches(listener.pattern, name)) continue;
       const seq = listener.events++;
       // A full backlog saves the encoding.
-      const message = this.#sender.exceededLimit(0) ? undefined : this.#notification(id, name, payload, seq, listener.pattern);
+      const message = refuses(this.#sender.exceededLimit(0)) ? undefined : this.#notification(id, name, payload, seq, listener.pattern);
       const limit = this.#sender.exceededLimit(message?.bytes.length ?? 0);
-      if (limit) this.#link.reportDrop(limit);
-      else if (message) this.#notify(message, id, { isEvent: true });
+      if (!message || refuses(limit)) {
+        this.#dropEvent(limit);
+        continue;
+      }
+      if (limit) this.#replaceExcess(listener, message.id);
+      this.#notify(message, id, { isEvent: true });
     }
+  }
+
+  /**
+   * Lets one event of a subscription wait beyond the cap. It is the newest, so its number tells the subscriber of all that were dropped.
+   * @param {import("./listeners.js").Listener} listener
+   * @param {string} id
+   */
+  #replaceExcess(listener, id) {
+    const [{ outbox }, previous] = [this.#sender, listener.excess];
+    listener.excess = id;
+    if (!outbox.has(previous) || outbox.wasSent(previous)) return;
+    outbox.take(previous, "evicted");
+    this.#dropEvent("queueMaxCount");
+  }
+
+  /** @param {string} [limit] */
+  #dropEvent(limit) {
+    this.hasDroppedEvents = true;
+    this.#link.reportDrop(limit);
   }
 
   /**
@@ -328,7 +356,7 @@ export class Responder {
 
   /** Forgets what remains of a dropped link. */
   forget() {
-    this.#hasLeft = this.#hasDiscarded = false;
+    this.#hasLeft = this.#hasDiscarded = this.hasDroppedEvents = false;
     this.#behind.clear();
   }
 
@@ -375,7 +403,11 @@ export class Responder {
    */
   #notify(message, serves, how) {
     /** @param {string} [reason] */
-    const settle = (reason) => reason === "too-large" && this.#link.reportDrop("maxMessageBytes");
+    const settle = (reason) => {
+      if (reason !== "too-large") return;
+      if (how.isEvent) this.#dropEvent("maxMessageBytes");
+      else this.#link.reportDrop("maxMessageBytes");
+    };
     this.#sender.send(message, { ...how, isReliable: false, serves, settle });
   }
 }
