@@ -212,12 +212,12 @@ export interface Limits {
   /**
    * Messages in the backlog of one link beyond which events and progress updates are dropped; 1024 by default. While the link is online,
    * the backlog must also hold 16 KiB for each of them, and the newest event of each subscription is kept. A higher value also
-   * allows that many unacknowledged messages, up to 3072, on a direct link to a native app. Otherwise 1024 or `foreignWindow` applies.
+   * allows that many unacknowledged messages, up to 3072, on a direct link to a native app. Otherwise 1024 applies, or towards NASDK 512.
    */
   queueMaxCount?: number;
   /** The same limit in bytes, applied independently; 4 GiB by default. `memoryMax` applies as well. */
   queueMaxBytes?: number;
-  /** Unacknowledged messages towards a TypeScript (NASDK) peer; 32 by default, and 1024 at most. */
+  /** Unacknowledged requests that are not `idempotent` towards a TypeScript (NASDK) peer; 32 by default, and 1024 at most. */
   foreignWindow?: number;
   /** Bytes in one outgoing frame, at least 33; 100 MiB by default. Frames to a native peer never exceed 256 KiB. */
   chunkSize?: number;

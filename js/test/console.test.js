@@ -123,7 +123,7 @@ test("large integers are exact in JSON and in form fields", async () => {
   await shows(offer("countdown").getByRole("status"), /"left":1234567890123456789/);
 });
 
-test("the page does not freeze or overload a NASDK app by default, and refuses or warns of a typed pattern that could", async (t) => {
+test("the page does not freeze a NASDK app by default, and refuses a typed pattern that could", async (t) => {
   const field = new FieldApp("field");
   const { line } = await start("console", `field@${await field.listen("127.0.0.1:0")}`, "--no-open");
   const other = await openPage(line);
@@ -140,15 +140,12 @@ test("the page does not freeze or overload a NASDK app by default, and refuses o
     await other.getByLabel("Pattern").fill(pattern);
     await other.getByRole("button", { name: "Subscribe" }).click();
   };
-  await listen("*:*:*");
-  assert.match(await other.getByLabel("Pattern").evaluate((input) => input.validationMessage), /would freeze/);
-  await listen("*:*:*:*");
-  await shows(other.locator("#events .name"), "a:b:c:d");
-  const warning = () => other.locator("#events").getByRole("status", { includeHidden: true }).textContent();
-  assert.match(await warning(), /^This pattern matches nacp:internal:backlog:warning\./);
+  for (const pattern of ["*:*:*", "*:*:*:*"]) {
+    await listen(pattern);
+    assert.match(await other.getByLabel("Pattern").evaluate((input) => input.validationMessage), /would freeze/);
+  }
   await listen("a:*:*");
   await shows(other.locator("#events .name"), /^a:b:c$/);
-  assert.equal(await warning(), "");
   assert.equal(field.isFrozen, false);
 });
 

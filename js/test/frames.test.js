@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Assembler, Cutter, frames } from "../src/wire/frames.js";
+import { Assembler, Cutter, EDGE, frames } from "../src/wire/frames.js";
 
 const message = Uint8Array.from({ length: 1000 }, (_, n) => n);
 
@@ -15,6 +15,22 @@ test("a message comes back whatever the stream does to its frames", () => {
       for (const frame of cutter.push(new Uint8Array(stream.subarray(at, at + size)))) came.push(assembler.push(frame));
     }
     assert.deepEqual(came.filter(Boolean), [message, message]);
+  }
+});
+
+test("a message that is skipped comes as its two ends, and is never held whole", () => {
+  const large = Uint8Array.from({ length: 50_000 }, (_, n) => n % 251);
+  const ends = Object.assign(Uint8Array.of(...large.subarray(0, EDGE), ...large.subarray(-EDGE)), { total: large.length });
+  for (const [chunk, size] of [[96, 1000], [30_000, 33], [1 << 20, 7000], [1 << 20, 1 << 20]]) {
+    const stream = Buffer.concat([...frames(large, chunk), ...frames(message, 2000)]);
+    const [cutter, assembler, came] = [new Cutter(), new Assembler(), []];
+    for (let at = 0; at < stream.length; at += size) {
+      for (const frame of cutter.push(new Uint8Array(stream.subarray(at, at + size)), 2000, true)) {
+        came.push(assembler.push(frame, 2000, true));
+        assert.ok(frame.length <= size + 2032 && assembler.buffered < 3 * EDGE);
+      }
+    }
+    assert.deepEqual([came.filter(Boolean), assembler.buffered], [[ends, message], 0]);
   }
 });
 

@@ -153,7 +153,7 @@ for (const [queueMaxCount, sent] of [[2, 1024], [1500, 1500], [Infinity, 3072]])
   });
 }
 
-test("at most 32 messages to a foreign app are unacknowledged", async (t) => {
+test("at most 32 requests to a foreign app are unacknowledged", async (t) => {
   const { app, connect } = scenario(t);
   const wire = await connect({});
   wire.answer(await wire.hearsType("subscribe"));
@@ -182,15 +182,14 @@ for (const [foreignWindow, sent, runs] of [[undefined, 32, 1021], [1024, 1021, 2
   });
 }
 
-test("a pattern that matches its outgoing notifies freezes a NASDK app", async (t) => {
+test("a pattern that matches its outgoing notifies does not reach a NASDK app", async (t) => {
   const field = made(FieldApp, "field");
   const link = await made(NApp, "caller").connect(`field@${await field.listen("127.0.0.1:0")}`);
   t.after(() => (field.isFrozen = false));
-  for (const [pattern, isFrozen] of [["a:*:*", false], ["*:*:*", true]]) {
-    await link.subscribe(pattern);
-    field.emit("a:b:c");
-    assert.equal(field.isFrozen, isFrozen);
-  }
+  const events = await link.subscribe("a:*:*");
+  await assert.rejects(link.subscribe("*:*:*"), { reason: "not-exposed" });
+  field.emit("a:b:c");
+  assert.deepEqual([(await events.next()).value.name, field.isFrozen], ["a:b:c", false]);
 });
 
 test("a self-triggering pattern is not renewed at a foreign app that replaces a native one", async (t) => {

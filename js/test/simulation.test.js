@@ -12,6 +12,8 @@ import { crowdPlans } from "./simulation/crowd-plan.js";
 import { CrowdWorld } from "./simulation/crowd-world.js";
 import { deployPlans } from "./simulation/deploy-plan.js";
 import { DeployWorld } from "./simulation/deploy-world.js";
+import { foreignPlans } from "./simulation/foreign-plan.js";
+import { ForeignWorld } from "./simulation/foreign-world.js";
 import { plans } from "./simulation/plan.js";
 import { resumePlans } from "./simulation/resume-plan.js";
 import { ResumeWorld } from "./simulation/resume-world.js";
@@ -33,6 +35,7 @@ for (const [subject, arbitrary, Simulation] of [
   ["watch", watchPlans, WatchWorld],
   ["resume", resumePlans, ResumeWorld],
   ["balancer", balancerPlans, BalancerWorld],
+  ["foreign", foreignPlans, ForeignWorld],
 ]) {
   test(`the ${subject} invariants hold for every seed`, async () => {
     const property = fc.property(arbitrary, (plan) => new Simulation(plan).run());

@@ -1,7 +1,7 @@
 // What a running app looks like to its owner. It talks to the app itself: `nacp-cli console` only passes the bytes on.
 
 import { h } from "./dom.mjs";
-import { defaultPatterns, missedLabel, overloadWarning } from "./events.mjs";
+import { defaultPatterns, missedLabel } from "./events.mjs";
 import { age, number } from "./format.mjs";
 import { HubPanels } from "./hub-panels.mjs";
 import { JobPanel } from "./job-panel.mjs";
@@ -231,10 +231,9 @@ const events = { fresh: [], total: 0, before: 0, isHeld: false, subscriptions: [
 async function listen(pattern) {
   events.isForNative = link.isNative;
   if (!link.isNative && triggersItself(pattern)) {
-    throw new Error("This pattern matches nacp:outbound:notify and would freeze a NASDK app. Name its first segment, as in clock:*:*.");
+    throw new Error("This pattern would freeze a NASDK app. Name its first segment, as in clock:*:*.");
   }
   $("#events form").pattern.placeholder = link.isNative ? "all events" : "names of one or two segments";
-  $("#events .problems").textContent = link.isNative ? "" : overloadWarning(pattern);
   events.pattern = pattern;
   for (const subscription of events.subscriptions.splice(0)) subscription.unsubscribe();
   const patterns = pattern ? [pattern] : defaultPatterns(link.isNative);

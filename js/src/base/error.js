@@ -9,7 +9,7 @@ const MEANING = {
   "no-origin": "a relative address needs a page: on a server, connect to an absolute URL",
   "no-processor": "the app has no handlers for this kind of request",
   "no-route": "the app is not connected",
-  "not-exposed": "the pattern matches only internal events, which are not forwarded",
+  "not-exposed": "the pattern matches only internal events, or would freeze a NASDK app: name its first segment, as in `clock:*:*`",
   "peer-gone": "the app has disconnected, or was unreachable for longer than the grace period",
   "processor-failed": "the handler failed",
   "processor-rejected": "the app refused the request before starting it",
@@ -38,7 +38,7 @@ export const NOT_ADMITTED = new Set([...LASTING, "limit-reached"]);
 /** Payloads of `processor-failed` for a keyed job that no handler answers. */
 export const ABORTED = Object.freeze({ error: "the job was aborted", kind: "aborted" });
 export const EXPIRED = Object.freeze({ error: "the worker no longer retains the outcome of the job", kind: "expired" });
-export const EVICTED = Object.freeze({ error: "the job has succeeded, but its result was evicted: delete its key to run it again", kind: "expired" });
+export const EVICTED = Object.freeze({ error: "an earlier job with this key, perhaps with another argument, had its result evicted: delete the key to start one", kind: "expired" });
 
 /** The payload of `processor-failed` for an attempt that its hub has stopped. */
 export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeout", kind: "timed-out" });

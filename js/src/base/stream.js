@@ -167,7 +167,10 @@ export function matches(pattern, name) {
   return known.length === parts.length && known.every((part, at) => part === "*" || part === parts[at]);
 }
 
-/** Returns whether a pattern freezes a NASDK app, which emits each outgoing notify on its bus without a recursion guard. */
+/** What a NASDK app emits when it sends, drops or fails to send a notify. Its bus has no recursion guard. */
+const NOTIFY_REPORTS = ["nacp:outbound:notify", "nacp:internal:backlog:warning", "nacp:internal:route:error"];
+
+/** Returns whether a pattern can freeze a NASDK app, because each of its notifies causes another. */
 export function triggersItself(pattern) {
-  return matches(pattern, "nacp:outbound:notify");
+  return typeof pattern === "string" && NOTIFY_REPORTS.some((name) => matches(pattern, name));
 }

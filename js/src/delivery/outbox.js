@@ -27,6 +27,7 @@ export class Outbox {
   /** Of them, what has, and when. */
   #out = new Map();
   #outBytes = 0;
+  #outCapped = 0;
   /** How many reliable records have been transmitted. */
   #position = 0;
   #channel;
@@ -38,6 +39,8 @@ export class Outbox {
   #probe;
   /** The connection, while it takes no more. */
   #full;
+  /** Whether the connection is kept, but nothing is transmitted or timed. */
+  #isSuspended = false;
   /** The record that is partly written and expects receipts, as `{ record, sentAt, end }`. It is timed from its latest frame. */
   #upload;
   #watch;
@@ -52,7 +55,7 @@ export class Outbox {
   #advancedAt = -Infinity;
   /** The heartbeat that follows an overdue record through a gateway, as `{ id, bytes, record, hasArrived }`. */
   #marker;
-  /** Set while the route is a gateway. */
+  /** Set while the route is a gateway, or the app is foreign. */
   #overtaking;
   /** How many events were queued, and how many of those the ACK of a later message has confirmed. */
   #events = 0;
@@ -87,6 +90,11 @@ export class Outbox {
   /** Messages that are queued or await an ACK. */
   get pending() {
     return this.#waiting.size + (this.#overtaking?.waiting ?? 0) + this.#out.size;
+  }
+
+  /** Whether it has a connection. */
+  get isOpen() {
+    return this.#channel !== undefined;
   }
 
   /** Whether the ACK timeout of any message is running. */
@@ -130,7 +138,9 @@ export class Outbox {
     if (!this.#channel) return false;
     const [oldest, now] = [this.#oldest, performance.now()];
     if (now < this.#excusedUntil(dueAt)) return true;
-    return now - this.#movedAt({ sentAt, end: oldest?.end ?? -Infinity }) < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+    // A foreign app keeps the original rule, under which the ACK of the previous heartbeat excuses nothing.
+    const patience = this.#peer.isNative ? this.ackTimeout : Math.min(this.ackTimeout, Math.max(dueAt - sentAt, MIN_LOOK));
+    return now - this.#movedAt({ sentAt, end: oldest?.end ?? -Infinity }) < patience || (oldest !== undefined && this.#scale(oldest) > 1);
   }
 
   /**
@@ -199,12 +209,16 @@ export class Outbox {
    * be kept all the same, to go out again by the next connection. `steers` is the id of the request that a signal is for.
    * The second argument of `settle` is the last `peer` that the message was transmitted to, if any.
    * `serves` is the id of the peer's request or subscription that the message belongs to. `free` is called when the record is removed.
-   * `t` is the date of a request. Other messages have none. `Entry` in `overtaking.js` describes `toggle`, `encodeCopy` and `isLast`.
+   * `t` is the date of a request. Other messages have none. `Entry` in `overtaking.js` describes `toggle`, `encodeCopy` and `isLast`,
+   * and `CallOptions` in `calls.js` describes `isCapped` and `needsNative`.
    */
-  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, isEvent, settle, steers, toggle, encodeCopy, isLast, serves, free, t } = {}) {
+  push(id, message, how = {}) {
+    const { isReliable = true, isKept = isReliable, isResponse = false, isEvent, isCapped, needsNative } = how;
+    const { settle, steers, toggle, encodeCopy, isLast, serves, free, t } = how;
     const events = isEvent ? ++this.#events : this.#events;
     const record = {
-      id, message, isReliable, isKept, isResponse, settle, steers, toggle, encodeCopy, isLast, serves, free, t, events, sentTo: undefined, isWanted: true,
+      id, message, isReliable, isKept, isResponse, isCapped, needsNative, settle, steers, toggle, encodeCopy, isLast, serves, free, t, events,
+      sentTo: undefined, isWanted: true,
     };
     this.waitingBytes += message.length;
     if (isResponse) this.responses += 1;
@@ -257,7 +271,7 @@ export class Outbox {
   /**
    * Takes out whatever `isOver` says, for this reason.
    * @param {string} reason
-   * @param {(record: { id: string, message: Uint8Array, serves?: string, steers?: string }) => unknown} isOver
+   * @param {(record: { id: string, message: Uint8Array, serves?: string, steers?: string, needsNative?: boolean }) => unknown} isOver
    */
   takeAll(reason, isOver = () => true) {
     for (const record of [...this.#records.values()].filter(isOver)) this.take(record.id, reason);
@@ -270,7 +284,7 @@ export class Outbox {
     else this.take(id, "timeout");
   }
 
-  /** Goes out over this connection from the start, in frames of at most `chunk` bytes, with at most `window` unacknowledged. */
+  /** Goes out over this connection from the start, in frames of at most `chunk` bytes, with a `window` of `{ all, capped }` unacknowledged. */
   bind(channel, chunk, window, peer) {
     this.unbind();
     this.#window = window;
@@ -278,19 +292,34 @@ export class Outbox {
     this.#channel = channel;
     this.#flow = flowOf(channel);
     this.#chunk = chunk;
-    if (channel.gateway) {
+    if (channel.gateway || !peer.isNative) {
       this.#overtaking = new Overtaking({ has: (id) => this.has(id), passOver: (signal) => this.#dequeue(signal), write: (bytes) => this.#write(bytes) });
     }
     this.#pump();
   }
 
+  suspend() {
+    this.#isSuspended = true;
+    this.#watch?.cancel();
+    this.#watch = this.#probe = undefined;
+  }
+
+  /** Continues where `suspend` has stopped. What is out gets a whole ACK timeout again. */
+  resume() {
+    this.#isSuspended = false;
+    this.#advancedAt = performance.now();
+    this.#startWatch();
+    this.#pump();
+  }
+
   unbind() {
+    this.#isSuspended = false;
     this.#channel = this.#flow = this.#full = this.#upload = this.#probe = this.#marker = this.#overtaking = undefined;
     this.#receiptAt = this.#markedAt = -Infinity;
     this.#watch?.cancel();
     this.#watch = undefined;
     this.#out.clear();
-    this.#outBytes = 0;
+    this.#outBytes = this.#outCapped = 0;
     for (const record of this.#records.values()) if (!record.isWanted) this.#remove(record);
     this.#waiting = new Set(this.#records.values());
     this.waitingBytes = 0;
@@ -311,10 +340,15 @@ export class Outbox {
   #remove(record) {
     this.#records.delete(record.id);
     this.#dequeue(record);
-    if (this.#out.delete(record)) this.#outBytes -= record.message.length;
+    if (this.#out.delete(record)) this.#countOut(record, -1);
     if (this.#marker?.record === record) this.#marker = undefined;
     if (record.isResponse) this.responses -= 1;
     record.free?.();
+  }
+
+  #countOut({ message, isCapped }, sign) {
+    this.#outBytes += sign * message.length;
+    if (isCapped) this.#outCapped += sign;
   }
 
   #dequeue(record) {
@@ -329,7 +363,7 @@ export class Outbox {
   }
 
   #pump = () => {
-    if (this.#full) return;
+    if (this.#full || this.#isSuspended) return;
     for (const record of this.#overtaking?.arrange(this.#waiting) ?? this.#waiting) {
       if (!this.#channel || (record.isReliable && !this.#fitsWindow(record))) return;
       if (!record.frames) this.#begin(record);
@@ -358,12 +392,13 @@ export class Outbox {
     record.frames = frames(record.message, this.#chunk);
   }
 
-  #fitsWindow({ message }) {
-    const { gateway } = this.#channel;
-    if (!gateway) return this.#out.size < this.#window;
+  #fitsWindow({ message, isCapped }) {
+    const [{ gateway }, { all, capped }] = [this.#channel, this.#window];
+    if (isCapped && this.#outCapped >= capped) return false;
+    if (!gateway) return this.#out.size < all;
     // A gateway can lose a single ACK. The receiver must still remember that message when it is replayed.
     const [oldest] = this.#out.keys();
-    return !oldest || (this.#position - oldest.position < this.#window && this.#outBytes + message.length <= gateway.relayWindow);
+    return !oldest || (this.#position - oldest.position < all && this.#outBytes + message.length <= gateway.relayWindow);
   }
 
   /** A browser sends a receipt only for a whole frame, which can take too long. So a record that has timed out does not rely on them again. */
@@ -403,7 +438,7 @@ export class Outbox {
       return;
     }
     this.#out.set(record, performance.now());
-    this.#outBytes += record.message.length;
+    this.#countOut(record, 1);
     record.position = this.#position++;
     // What waits in the relays has not been written to the connection yet.
     record.end = this.#flow.written + (this.#channel.gateway ? this.#channel.backlog : 0);

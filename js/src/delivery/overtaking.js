@@ -4,6 +4,8 @@
 // A gateway can lose or delay a request and deliver what follows it. The app would then acknowledge a signal or a notice, and discard it.
 // So a signal waits until its request has left the outbox. An abort or a notice is urgent: it is sent at once, and again at that point.
 // For the same reason a resume waits for the pauses before it, and a pause for the resumes: the replay of a lost one would undo the later.
+//
+// NASDK does the same on a direct connection: it discards a signal that it reads together with its request, before the job has begun.
 
 /**
  * A record of the outbox.
@@ -23,7 +25,7 @@
  * @property {(bytes: Uint8Array) => void} write Sends a message outside the outbox, after all that has been transmitted.
  */
 
-/** Lasts as long as one route through a gateway. On the next route the outbox starts over. */
+/** Lasts as long as one route. On the next route the outbox starts over. */
 export class Overtaking {
   /** @type {Set<Entry>} The signals that wait, oldest first. */
   #signals = new Set();

@@ -10,6 +10,8 @@ import { Outbox } from "./outbox.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
 export const CHUNK = 256 << 10;
+/** Unacknowledged messages of all types towards a foreign app. It remembers 1024 ids, and a reconnect takes some before the replay. */
+const FOREIGN_SPAN = 512;
 /** The bytes of notifies that count as one message in an online backlog. That is the size of a batch of events in Rust. */
 const BATCH_BYTES = 16 << 10;
 
@@ -17,7 +19,7 @@ const BATCH_BYTES = 16 << 10;
 /** @typedef {{ isNative: boolean, instance?: string, link?: string }} Peer What the peer announced about itself. */
 /** @typedef {(reason?: string, sentTo?: Peer) => void} Settle Called without a reason if the message was acknowledged. */
 
-/** @typedef {{ isReliable?: boolean, isKept?: boolean, isResponse?: boolean, isEvent?: boolean }} Traits */
+/** @typedef {{ isReliable?: boolean, isKept?: boolean, isResponse?: boolean, isEvent?: boolean, isCapped?: boolean, needsNative?: boolean }} Traits */
 
 /**
  * A connection, or the relay through a gateway.
@@ -101,9 +103,10 @@ export class Sender {
     this.#channel = channel;
   }
 
-  /** Ends the waiting messages that exceed the size which the peer has just announced. */
-  discardOversized() {
+  /** Ends the waiting messages that the peer cannot take, by what it has just announced. */
+  discardUnfit() {
     this.outbox.takeAll("too-large", ({ message }) => message.length > this.#largest());
+    if (!this.#link.isNative) this.outbox.takeAll("not-exposed", ({ needsNative }) => needsNative);
   }
 
   /**
@@ -114,7 +117,8 @@ export class Sender {
     const { foreignWindow, chunkSize, queueMaxCount } = this.#napp.limits;
     const nativeWindow = Math.max(PROTOCOL.sendWindow, channel.gateway ? 0 : Math.min(queueMaxCount, PROTOCOL.maxSendWindow));
     // The TypeScript implementation remembers one window of ids for all its peers together, so a long replay would run handlers twice.
-    const window = this.#link.isNative ? nativeWindow : Math.min(PROTOCOL.sendWindow, foreignWindow);
+    const foreign = { all: Math.min(PROTOCOL.sendWindow, Math.max(FOREIGN_SPAN, foreignWindow)), capped: foreignWindow };
+    const window = this.#link.isNative ? { all: nativeWindow, capped: Infinity } : foreign;
     const chunk = Math.min((channel.gateway ?? this.#link).isNative ? CHUNK : Infinity, chunkSize);
     this.outbox.bind(channel, chunk, window, this.#link.peer);
   }
@@ -147,6 +151,7 @@ export class Sender {
   send({ id, bytes, t }, how) {
     if (this.#link.state === "dropped") return how.settle?.("no-route");
     if (bytes.length > this.#largest()) return how.settle?.("too-large");
+    if (how.needsNative && !this.#link.isNative) return how.settle?.("not-exposed");
     this.#flushAcks();
     this.#silentSince = undefined;
     // The peer is charged for what it asked for, not for this app's own calls.

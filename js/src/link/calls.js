@@ -44,6 +44,8 @@ import { Deadline, backgroundTimer } from "../base/timer.js";
  * @property {AbortSignal} [signal] Drops the call.
  * @property {GiveBack} [giveBack]
  * @property {boolean} [isAtMostOnce]
+ * @property {boolean} [isCapped] Whether it counts against `foreignWindow`.
+ * @property {boolean} [needsNative] Whether it must not reach a foreign app.
  * @property {number} [login] Absent for a message that belongs to the session, and to no user.
  */
 
@@ -122,7 +124,7 @@ export class Calls {
    * @param {CallOptions} options
    * @returns {Promise<Answer>}
    */
-  start(type, meta, { payload, timeout, job, sent, signal, giveBack, login, isAtMostOnce = false }) {
+  start(type, meta, { payload, timeout, job, sent, signal, giveBack, login, isAtMostOnce = false, isCapped, needsNative }) {
     return new Promise((resolve, reject) => {
       const message = this.#sender.encode(type, meta, payload);
       const { id } = message;
@@ -156,7 +158,7 @@ export class Calls {
       };
       const refusal = login === undefined ? undefined : this.#link.checkLogin(login, meta);
       if (refusal) settle(refusal);
-      else this.#sender.send(message, { settle, isLast: type === "unregister" });
+      else this.#sender.send(message, { settle, isLast: type === "unregister", isCapped, needsNative });
     });
   }
 

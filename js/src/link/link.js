@@ -25,6 +25,7 @@ import { SEGMENT } from "../wire/segment.js";
 import { CHUNK, Sender } from "../delivery/sender.js";
 import { Sentinel } from "./sentinel.js";
 import { Subscription } from "../base/stream.js";
+import { Stall } from "./stall.js";
 import { StreamJob } from "../jobs/streamjob.js";
 import { Subscriptions } from "./subscriptions.js";
 import { Deadline, MAX_TIMER, extendedBy } from "../base/timer.js";
@@ -50,6 +51,8 @@ const RELAY_WINDOW = 4 << 20;
 const MIN_RELAY_WINDOW = 1 << 10;
 /** The reasons for which a message may end during an outage. */
 const OUTAGES = new Set(["timeout", "peer-gone", "no-route", "session-lost"]);
+/** The timeouts that end an open connection. A probe that fails gives `takeover`. */
+const SILENCES = new Set(["ack-timeout", "heartbeat-timeout"]);
 /** The built-in abilities that only read, or whose effect a repeat does not change. */
 const REPEATABLE = /^NApp\.(add|batches|enqueue|find|health|history|introduce|jobs|locate|log|members|pause|queues|results)$/;
 /** The option by which a request belongs to an earlier login. */
@@ -80,6 +83,8 @@ export class Link {
   #received;
   #current;
   #graceTimer;
+  /** @type {Stall | undefined} Set once the connection to a foreign app has missed a timeout. */
+  #stall;
   #outage = new Outage();
   #routeTrip = new RoundTrip();
   /** The callbacks of `observe`. Created on first use, because most links have no watches. */
@@ -147,6 +152,10 @@ export class Link {
 
   get awaitsAck() {
     return this.#sender.outbox.awaitsAck;
+  }
+
+  get awaitsHeartbeat() {
+    return this.#heartbeat.isUnanswered;
   }
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
@@ -341,6 +350,7 @@ export class Link {
   /** The next connection may be another user's. */
   expectUser() {
     this.#awaitedLogin ??= this.currentLogin;
+    this.#closeKept("reauthenticating");
     this.#failOtherUsers();
   }
 
@@ -446,7 +456,7 @@ export class Link {
   }
 
   /**
-   * The connection, or the `Relay` through a gateway, while the link is online.
+   * The connection, or the `Relay` through a gateway, while the link is online or keeps it through a stall.
    * @returns {Omit<import("../delivery/sender.js").Channel, "gateway"> & { gateway?: Link } | undefined}
    */
   get channel() {
@@ -583,6 +593,7 @@ export class Link {
   /** The app is not dialled any more, for this reason. */
   giveUp(reason) {
     this.#refusal = reason;
+    this.#closeKept(reason);
     this.#napp.forget(this);
     this.reviewHeld();
     if (this.state === "dropped") this.#subscriptions.endSuspended();
@@ -657,7 +668,7 @@ export class Link {
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
     // A key makes a request repeatable (specification, section 11.3).
     const isAtMostOnce = job?.isAtMostOnce || !(idempotent || meta.key || this.#napp.hasStrictReplay);
-    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login, isAtMostOnce });
+    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal, giveBack, login, isAtMostOnce, isCapped: !idempotent });
   }
 
   /**
@@ -758,6 +769,7 @@ export class Link {
     const isNew = this.state === "dropped";
     const hasForgotten = !isNew && !this.knows(theirs);
     const isUnchanged = this.state === "online" && !hasForgotten && this.via === channel.gateway?.app;
+    this.#closeKept("replaced");
     if (this.#sender.channel) this.#unbind();
     this.via = channel.gateway?.app;
     if (isNew) this.account = this.#napp.memory.open(theirs.source, () => this.evict("memoryMax"));
@@ -770,7 +782,7 @@ export class Link {
     this.#napp.logins.confirm(this.app);
     this.decl = theirs.decl;
     this.#graceTimer?.cancel();
-    this.#sender.discardOversized();
+    this.#sender.discardUnfit();
     if (hasForgotten) {
       // The new session may reuse message ids.
       this.#received = this.#napp.dedupWindow();
@@ -799,13 +811,47 @@ export class Link {
 
   /** The connection is lost. What was on its way waits for the next one. */
   lose(reason) {
-    if (this.state !== "online") return;
+    if (this.state !== "online") return this.#closeKept(reason);
     // It was told goodbye, or is about to be.
     if (this.#refusal) return this.drop("peer-gone");
-    const channel = this.#unbind();
+    // After any other disconnect, the same address is the one most likely to have the session.
+    if (SILENCES.has(reason)) this.channel.demote?.();
+    const mayBeBusy = (SILENCES.has(reason) || reason === "takeover") && !this.isNative && !this.via && this.#sender.outbox.isOpen;
+    const channel = mayBeBusy && (this.#stall ??= new Stall()).handleTimeout() ? this.#suspend() : this.#unbind();
     this.#graceTimer = new Deadline(() => this.drop("peer-gone"), this.#napp.options.grace);
     this.#become("offline");
-    channel.close(reason);
+    channel?.close(reason);
+  }
+
+  /** A message has arrived on the link's own connection. If that was kept through a stall, the session continues without a replay. */
+  handleLife() {
+    if (!this.#isKeeping) return;
+    this.#stall.end();
+    this.#graceTimer.cancel();
+    [this.state, this.resumed] = ["online", true];
+    // The app may have timed this one out meanwhile, which only a heartbeat shows.
+    this.#heartbeat.start(0, { isNative: false, isLeader: false });
+    this.#sender.outbox.resume();
+    this.#become("online");
+  }
+
+  /** The app has refused a register with `appId-in-use`. */
+  handleInUse() {
+    if (this.#isKeeping) this.#stall.handleRefusal(() => this.#closeKept("ack-timeout"), this.patience(PROBE));
+  }
+
+  get #isKeeping() {
+    return this.state === "offline" && this.channel !== undefined;
+  }
+
+  /** Stops sending, and keeps the connection. */
+  #suspend() {
+    this.#heartbeat.stop();
+    this.#sender.outbox.suspend();
+  }
+
+  #closeKept(reason) {
+    if (this.#isKeeping) this.#unbind().close(reason);
   }
 
   /** Forgets the app: whatever waits for it ends, except subscriptions if it is dialled again. `started` is from its unregister. */
@@ -814,6 +860,7 @@ export class Link {
     // Whoever hears below that it is over may call again at once.
     this.state = "dropped";
     this.hasDeparted = false;
+    this.#graceTimer?.cancel();
     const channel = this.#unbind();
     if (this.via) this.#napp.clock.advance();
     this.#subscriptions.suspend();
@@ -843,12 +890,8 @@ export class Link {
       if (!this.#received.insert(id)) return;
       this.account.set("ids", this.#received.bytes);
     }
-    const meta = parseMeta(message);
-    if (!meta) {
-      this.#warn("nacp:internal:message:error", "malformed");
-      if (type === "request") this.respond(id, { isOk: false, whyNotOk: "malformed" });
-      return;
-    }
+    const meta = message.fault === undefined && parseMeta(message);
+    if (!meta) return this.#reject(message);
     switch (type) {
       case "request":
         if (meta.target === "NApp.heartbeat") return this.#heartbeat.respond(id, meta.kind);
@@ -865,6 +908,20 @@ export class Link {
       case "register": return this.respond(id, { payload: this.#napp.describe(this) });
       case "unregister": return this.#unregistered(id, parseUnregister(payload));
     }
+  }
+
+  /** Fails the one call that an invalid message belongs to (specification, section 3.2). */
+  #reject({ type, id, meta, fault }) {
+    const reason = fault?.reason ?? "malformed";
+    this.#warn("nacp:internal:message:error", reason);
+    if (type === "response" && !this.isNative && typeof meta?.parentId === "string") {
+      const error = `the response cannot be accepted: ${fault?.error ?? "its meta is invalid"}`;
+      return this.#answered({ parentId: meta.parentId, isOk: false, whyNotOk: "processor-rejected" }, { error, kind: "answer-lost" });
+    }
+    if (!["request", "subscribe", "unsubscribe"].includes(type)) return;
+    // Only the kind ends the stream of a job at a foreign caller.
+    const kind = type === "request" && meta?.kind === "event" ? "event" : undefined;
+    this.respond(id, { isOk: false, whyNotOk: reason, kind, payload: fault && { error: fault.error } });
   }
 
   /** A new request does not wait for the notice that an app without a link is back. */
@@ -915,6 +972,7 @@ export class Link {
     if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
     if (parentId === RECEIPT) return this.#sender.outbox.handleReceipt();
     if (parentId !== KEEPALIVE) this.#sender.keepAlive();
+    this.#stall?.handleAck();
     for (const id of [parentId, ...(more ?? [])]) {
       if (isOnRoute) this.#heartbeat.handleReply(id);
       if (isOnRoute) this.#routeTrip.handleAck(id);
@@ -999,7 +1057,8 @@ export class Link {
   #unbind() {
     const channel = this.#sender.unbind();
     if (channel) this.#multiplexer?.handleDisconnect();
-    this.#graceTimer?.cancel();
+    this.#stall?.end();
+    this.#stall = undefined;
     this.#heartbeat.stop();
     this.#messageLull?.reset();
     this.#streamLull?.reset();

@@ -35,6 +35,9 @@ import { parsePayload, parsePeer } from "../wire/validation.js";
  * @property {() => void} [onacked]
  */
 
+/** So many unacknowledged responses to a foreign app count as one request. It has no window, so its ACKs wait behind a whole burst. */
+const FOREIGN_UNREAD = 4;
+
 export class Responder {
   /** @type {Map<string, Run>} By request id. */
   #runs = new Map();
@@ -103,7 +106,8 @@ export class Responder {
     if (this.#hasLeft && target !== "NApp.part" && target !== "NApp.state") return this.respond(id, { ...LEAVING, kind });
     const { account } = this.#link;
     const lingering = kind === "ability" && target?.startsWith("NApp.") ? 0 : this.#napp.handlers.lingeringOf(account.source);
-    const open = this.#runs.size + this.#parts.size + this.#sender.outbox.responses + lingering;
+    const unacknowledged = this.#sender.outbox.responses / (this.#link.isNative ? 1 : FOREIGN_UNREAD);
+    const open = this.#runs.size + this.#parts.size + unacknowledged + lingering;
     if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
     if (!account.hasCapacity(size)) {
       return this.refuse(id, { kind, reason: "processor-rejected", limit: "memoryMax", note: account.describeShortage(size) });

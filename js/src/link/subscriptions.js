@@ -6,7 +6,7 @@ import { UNLINKED } from "./calls.js";
 import { RequestError } from "../base/error.js";
 import { Subscription, triggersItself } from "../base/stream.js";
 
-/** @typedef {Omit<Subscription, "missed"> & { id: string, login: number, isForNative?: boolean, missed?: number }} Held `id` is that of its latest subscribe. */
+/** @typedef {Omit<Subscription, "missed"> & { id: string, login: number, missed?: number }} Held `id` is that of its latest subscribe. */
 
 export class Subscriptions {
   /** @type {Map<string, Held>} */
@@ -58,7 +58,6 @@ export class Subscriptions {
       if (error instanceof RequestError && UNLINKED.has(error.reason)) giveBack?.();
       throw error;
     }
-    subscription.isForNative = this.#link.isNative;
     if (!this.#link.isNative) subscription.missed = undefined;
     if (signal) this.#endOnAbort(subscription, signal);
     return subscription;
@@ -136,11 +135,6 @@ export class Subscriptions {
     if (this.#link.state === "dropped") return this.#keep(subscriptions);
     for (const subscription of subscriptions.filter(({ hasEnded }) => !hasEnded)) {
       subscription.restart();
-      // A foreign app may have replaced the native one that the pattern was meant for.
-      if (subscription.isForNative && !this.#link.isNative && triggersItself(subscription.pattern)) {
-        subscription.end();
-        continue;
-      }
       this.#subscribe(subscription).catch(({ reason }) => {
         // A subscribe that is repeated after `session-lost` gets `no-route` if the link was dropped meanwhile.
         const isUnlinked = reason === "peer-gone" || (["no-route", "unauthorized"].includes(reason) && this.#link.state === "dropped");
@@ -158,11 +152,12 @@ export class Subscriptions {
    */
   async #subscribe(subscription, timeout, signal) {
     const payload = { targetSubName: subscription.pattern };
+    const needsNative = triggersItself(subscription.pattern);
     // Events may come before the response.
     const sent = (/** @type {string} */ id) => this.#byId.set((subscription.id = id), subscription);
     for (;;) {
       try {
-        return await this.#calls.start("subscribe", {}, { payload, timeout, sent, signal, login: subscription.login });
+        return await this.#calls.start("subscribe", {}, { payload, timeout, sent, signal, needsNative, login: subscription.login });
       } catch (error) {
         const reason = error instanceof RequestError ? error.reason : undefined;
         this.#byId.delete(subscription.id);

@@ -79,6 +79,9 @@ async function decide(napp, channel, register, answer) {
     const link = napp.links.get(from);
     if (!link?.isDirect) return answer(verdict);
     const { takeoverProbe } = napp.options;
+    // A foreign app moves to a connection when it dials it, so its response to an earlier heartbeat proves nothing.
+    if (takeoverProbe > 0 && !link.isNative && link.awaitsHeartbeat && !(await link.isAlive(takeoverProbe))) continue;
+    if (!link.isDirect) continue;
     if (takeoverProbe === 0 || (await link.isAlive(takeoverProbe))) return answer(inUse);
   }
 }

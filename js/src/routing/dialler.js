@@ -507,10 +507,12 @@ export class Dialler {
     wish.isUrgent = wish.isTurnedAway = false;
     this.#checkWanted(sleeper);
     if (link.isDirect) return false;
-    const { id, app } = link;
+    const { id, app, channel: kept } = link;
     const payload = this.#napp.describe(link);
+    // A foreign app that wakes may still accept this register, and then uses its old connection no more.
+    const hasOther = () => link.isDirect && link.channel !== kept;
     // The peer would resume a session that the link has dropped, and replay its messages in vain.
-    const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id || isStale();
+    const isObsolete = () => sleeper.isClosed || hasOther() || link.id !== id || isStale();
     try {
       const request = { address, credentials: { auth, headers }, to: app, payload, share };
       const { answer, early, channel, roundTrip } = await this.#exchange(request, isObsolete);
@@ -518,6 +520,8 @@ export class Dialler {
       const { peer, refusal } = parsePeer(answer.payload ?? {}, maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal === "limit-reached" ? declarationError(app, maxDeclBytes) : refusal && refusalError(refusal));
       wish.isTurnedAway = error?.reason === "appId-in-use";
+      if (wish.isTurnedAway) link.handleInUse();
+      if (!error && kept && link.channel === kept) link.lose("replaced");
       const dropIfOther = () => link.dropIfOtherUser(peer?.user, { isRegistered: true }) || this.#napp.identifyDialled?.(link, addresses);
       if (!error && !isObsolete() && dropIfOther()) {
         channel.close();

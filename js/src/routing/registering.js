@@ -3,10 +3,11 @@
 import { isLocal } from "../transport/address.js";
 import { DecodeBudget } from "../wire/budget.js";
 import { areFixed, obtain } from "./credentials.js";
-import { RequestError } from "../base/error.js";
+import { RequestError, describeSizes } from "../base/error.js";
 import { MIN_BULK, flowOf } from "../delivery/flow.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, frames } from "../wire/frames.js";
 import { LimitError } from "../base/limits.js";
+import { salvage } from "../wire/salvage.js";
 import { Deadline, extendedBy } from "../base/timer.js";
 import { hasEnvelope } from "../wire/validation.js";
 
@@ -55,7 +56,7 @@ export function read(channel, receive, { early = [], link } = {}) {
     progressed();
   });
   channel.onframe = guard((frame) => {
-    const bytes = channel.assembler.push(frame, channel.limit);
+    const bytes = channel.assembler.push(frame, channel.limit, channel.skipsLarger);
     flow.received(frame.length, !bytes);
     unframed = 0;
     account();
@@ -71,7 +72,20 @@ export function parse(napp, bytes, budget = new DecodeBudget(napp.limits.memoryM
   const message = napp.decode(bytes, budget);
   if (!hasEnvelope(message)) throw new FrameError("decode-failed");
   message.size = bytes.length + budget.used;
+  message.fault = undefined;
   return message;
+}
+
+/** Like `parse`, but a foreign app's message that cannot be accepted comes without its payload, and with its `fault`. */
+function parseLeniently(napp, bytes) {
+  try {
+    if (bytes.total) throw new RangeError(`the message is too large: ${describeSizes(bytes.total, napp.limits.maxMessageBytes)}`);
+    return parse(napp, bytes);
+  } catch (error) {
+    const message = salvage(bytes);
+    if (!message || napp.links.get(message.from)?.isNative) throw error;
+    return { ...message, fault: { reason: error instanceof RangeError ? "too-large" : "malformed", error: error.message } };
+  }
 }
 
 /** Returns the id of the message. */
@@ -167,21 +181,21 @@ function withNote(error, note) {
 
 /** The app is online by this connection. */
 export function bind(napp, channel, link, theirs, early, handshake) {
-  channel.onclose = (reason) => {
-    // After any other disconnect, the same address is the one most likely to have the session.
-    if (reason === "ack-timeout" || reason === "heartbeat-timeout") channel.demote?.();
-    link.lose(reason);
-  };
+  channel.onclose = (reason) => link.lose(reason);
   channel.solicit = () => link.solicit();
   channel.limit = napp.limits.maxMessageBytes;
+  channel.skipsLarger = theirs.link === undefined;
   // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
   const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);
   link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : link.consumer }, handshake);
   // A callback may have reauthenticated.
   if (link.channel !== channel) return;
   const receive = (bytes) => {
+    link.handleLife();
+    // A callback may have reauthenticated.
+    if (link.channel !== channel) return;
     if (napp.router.isGateway(link)) return receiveRelayed(napp, link, bytes);
-    const message = parse(napp, bytes);
+    const message = (link.isNative ? parse : parseLeniently)(napp, bytes);
     // This app is no gateway: it hears what one app tells it, and nothing else.
     if (message.from === link.app && message.to === napp.app) link.receive(message);
   };
@@ -191,7 +205,7 @@ export function bind(napp, channel, link, theirs, early, handshake) {
 /** A gateway does not decode payloads, so an invalid message must not close the connection that all its apps share. */
 function receiveRelayed(napp, gateway, bytes) {
   try {
-    const message = parse(napp, bytes);
+    const message = parseLeniently(napp, bytes);
     if (message.to === napp.app) napp.router.receive(gateway, message);
   } catch (error) {
     napp.warn({ name: "nacp:internal:message:error", reason: error.reason ?? "decode-failed", app: gateway.app, error });

@@ -3,7 +3,8 @@
 // `drained(callback)`, `close()`, `limit` (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that
 // was accepted has an `allowance`, too: how many bytes may still come, a `source`, `onregistered()`, and a page's `origin`.
 // Where single reads are visible, `onbytes(length)` precedes them. One that was dialled may have `demote()`, after which its IP address
-// is tried last. One that belongs to a link may call `solicit()`, which makes the peer send a message.
+// is tried last. One that belongs to a link may call `solicit()`, which makes the peer send a message. With `skipsLarger`, a
+// message beyond `limit` does not close it.
 
 import { MAX_MESSAGE } from "../wire/frames.js";
 import { backgroundTimer } from "../base/timer.js";

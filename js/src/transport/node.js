@@ -261,7 +261,7 @@ export class TcpChannel {
       this.onbytes?.(length);
       try {
         const bytes = new Uint8Array(buffer, byteOffset, length);
-        for (const frame of this.#cutter.push(bytes, this.limit)) this.onframe?.(frame);
+        for (const frame of this.#cutter.push(bytes, this.limit, this.skipsLarger)) this.onframe?.(frame);
       } catch (error) {
         this.close(error.reason ?? "decode-failed");
       }

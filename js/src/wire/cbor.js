@@ -80,6 +80,22 @@ export function decode(bytes, budget = new DecodeBudget()) {
   return value;
 }
 
+/** Returns the entries of a map that precede the first one which is truncated or invalid. */
+export function leadingEntries(bytes) {
+  const [reader, entries] = [new Reader(bytes, new DecodeBudget()), []];
+  try {
+    const first = bytes[reader.take(1)];
+    if (first >> 5 !== MAP) return entries;
+    for (let left = (first & 31) === 31 ? Infinity : reader.number(first & 31); left > 0; left--) {
+      const [key, value] = [reader.item(1), reader.item(1)];
+      if (typeof key === "string") entries.push([key, value]);
+    }
+    return entries;
+  } catch {
+    return entries;
+  }
+}
+
 /** Returns a text that can be sent, for a message or a log, which must not fail because it was cut inside a character. */
 export function wellFormed(text) {
   return text.toWellFormed?.() ?? text;
@@ -217,11 +233,18 @@ class Writer {
       this.value(value.toJSON(), depth);
     } else {
       const entries = value instanceof Map ? [...value] : propertiesOf(value).filter(([, item]) => item !== undefined);
-      this.head(MAP, entries.length);
-      for (const [key, item] of entries) {
-        this.value(key, depth);
-        this.value(item, depth);
-      }
+      // Without the tag, NASDK cannot decode such a key, and closes the connection at every replay.
+      const isTagged = value instanceof Map && entries.some(([key]) => typeof key === "object" && key !== null);
+      if (isTagged) this.head(TAG, TAG_MAP);
+      this.map(entries, isTagged ? depth + 1 : depth);
+    }
+  }
+
+  map(entries, depth) {
+    this.head(MAP, entries.length);
+    for (const [key, item] of entries) {
+      this.value(key, depth);
+      this.value(item, depth);
     }
   }
 }

@@ -12,6 +12,8 @@ export const [MAX_MESSAGE, MAX_FIRST] = [DEFAULT_LIMITS.maxMessageBytes, PROTOCO
 const MAX_UNFINISHED = PROTOCOL.maxUnfinishedMessages;
 /** Estimated bytes of bookkeeping for one buffered frame or socket read. */
 export const FRAGMENT_OVERHEAD = 512;
+/** Bytes that are kept of each end of a message that is skipped. They hold its envelope. */
+export const EDGE = 4096;
 
 /** A peer that breaks the rules; `reason` is the specification's word for it. */
 export class FrameError extends Error {
@@ -57,14 +59,20 @@ export class Cutter {
   #held = 0;
   #needed = HEADER;
 
-  /** The frames that are whole with these bytes, none of which may hold more than `limit`. */
-  *push(bytes, limit = MAX_MESSAGE) {
+  /** The frames that are whole with these bytes, none of which may hold more than `limit`. With `splits`, a larger one comes as several. */
+  *push(bytes, limit = MAX_MESSAGE, splits = false) {
     this.#pieces.push(bytes);
     this.#held += bytes.length;
     while (this.#held >= this.#needed) {
       let held = concat(this.#pieces);
       while (held.length >= HEADER) {
-        this.#needed = sizeOf(held, limit);
+        this.#needed = sizeOf(held, splits ? Infinity : limit);
+        if (held.length < this.#needed && this.#needed > limit + HEADER) {
+          const rest = splitOff(held);
+          this.#needed = HEADER + 1;
+          yield held;
+          held = rest;
+        }
         if (held.length < this.#needed) break;
         yield held.subarray(0, this.#needed);
         held = held.subarray(this.#needed);
@@ -76,36 +84,61 @@ export class Cutter {
   }
 }
 
+/** Makes the start of a frame a whole one, and returns the header for what remains. */
+function splitOff(start) {
+  const rest = new Uint8Array(start.subarray(0, HEADER));
+  const [view, length] = [new DataView(rest.buffer), start.length - HEADER];
+  view.setUint32(16, view.getUint32(16) + length);
+  view.setUint32(24, view.getUint32(24) - length);
+  new DataView(start.buffer, start.byteOffset).setUint32(24, start.length);
+  return rest;
+}
+
 /** Puts frames together to messages. */
 export class Assembler {
   #unfinished = new Map();
   /** Estimated memory of the unfinished messages, in bytes. */
   buffered = 0;
 
-  /** The message that is whole with this frame, if one is. */
-  push(frame, limit = MAX_MESSAGE) {
-    if (frame.length < HEADER || sizeOf(frame, limit) !== frame.length) throw new FrameError("frame-size-mismatch");
+  /** The message that is whole with this frame, if one is. With `skips`, one beyond `limit` comes as its two ends, with its `total` length. */
+  push(frame, limit = MAX_MESSAGE, skips = false) {
+    if (frame.length < HEADER || sizeOf(frame, skips ? Infinity : limit) !== frame.length) throw new FrameError("frame-size-mismatch");
     const view = new DataView(frame.buffer, frame.byteOffset);
     const [offset, total] = [view.getUint32(16), view.getUint32(20)];
     // A view of a small frame would keep the whole read buffer alive.
     const body = frame.buffer.byteLength > 2 * frame.length ? new Uint8Array(frame.subarray(HEADER)) : frame.subarray(HEADER);
     if (offset + body.length > total) throw new FrameError("frame-out-of-bounds");
-    if (total > limit) throw new FrameError("message-too-large");
-    if (body.length === total) return body;
+    if (total > limit && !skips) throw new FrameError("message-too-large");
+    if (body.length === total && total <= limit) return body;
     const id = String.fromCharCode(...frame.subarray(0, 16));
-    const message = this.#unfinished.get(id) ?? { total, held: 0, parts: [] };
+    const message = this.#unfinished.get(id) ?? { total, held: 0, buffered: 0, parts: [] };
     if (message.total !== total) throw new FrameError("total-size-changed");
     if (body.length === 0) return undefined;
-    message.parts.push({ offset, body });
-    this.buffered += body.length + FRAGMENT_OVERHEAD;
+    this.buffered -= message.buffered;
+    (total > limit ? keepEnds : keepPart)(message, offset, body);
+    this.buffered += message.buffered;
     message.held += body.length;
     this.#unfinished.set(id, message);
     if (this.#unfinished.size > MAX_UNFINISHED) throw new FrameError("limit-reached");
     if (message.held < total) return undefined;
     this.#unfinished.delete(id);
-    this.buffered -= message.held + FRAGMENT_OVERHEAD * message.parts.length;
-    return join(message);
+    this.buffered -= message.buffered;
+    return total > limit ? Object.assign(concat(message.parts), { total }) : join(message);
   }
+}
+
+function keepPart(message, offset, body) {
+  message.parts.push({ offset, body });
+  message.buffered += body.length + FRAGMENT_OVERHEAD;
+}
+
+/** Keeps the first `EDGE` bytes, and the last `EDGE` of the others. That needs the frames in order, as every app sends them. */
+function keepEnds(message, offset, body) {
+  if (offset !== message.held) throw new FrameError("message-too-large");
+  const [head = new Uint8Array(), tail = new Uint8Array()] = message.parts;
+  const room = EDGE - head.length;
+  message.parts = [concat([head, body.subarray(0, room)]), concat([tail, body.subarray(room).subarray(-EDGE)]).slice(-EDGE)];
+  message.buffered = 2 * EDGE + FRAGMENT_OVERHEAD;
 }
 
 /** The parts in their order. As many bytes as the message has are it only if none came twice. */

@@ -221,6 +221,8 @@ export function parsePeer(payload, maxDeclBytes) {
   // Such an app cannot be treated as foreign: it acts as a native one once it has seen this app's keys.
   if (announcesSession(peer) && !(peer.instance && peer.link && Number(peer.wire) >= NATIVE_WIRE)) return { refusal: "version-mismatch" };
   if (!isWithin(decl, maxDeclBytes)) return { refusal: "limit-reached" };
+  // NASDK sends `undefined` for a description that its app has left out.
+  for (const entry of /** @type {Fields[]} */ (Object.values(decl).flat())) if ("description" in entry) entry.description ??= "";
   const flags = { isGateway: payload.isGateway === true, generated: payload.generated === true };
   return { peer: { ...peer, ...pick(payload, GATEWAY), ...pick(payload, USER), decl, ...flags } };
 }
