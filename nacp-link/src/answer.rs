@@ -1,4 +1,4 @@
-use nacp_proto::{Outcome, Payload, Response, Text};
+use nacp_proto::{MessageId, Outcome, Payload, RequestKind, Response, Text};
 use serde::{Deserialize, Serialize};
 
 const NO_PROCESSOR: &str = "no-processor";
@@ -123,6 +123,17 @@ impl Answer {
 
     pub(crate) fn into_parts(self) -> (Outcome, Payload) {
         (self.outcome, self.payload)
+    }
+}
+
+/// Returns the response that stands for one which its caller cannot get.
+pub(crate) fn lost_response(request: MessageId, kind: Option<RequestKind>, why: &str) -> Response {
+    let (outcome, payload) =
+        Answer::lost(&format!("the answer was not delivered: {why}")).into_parts();
+    Response {
+        outcome,
+        kind,
+        ..Response::ok(request, payload)
     }
 }
 

@@ -21,7 +21,10 @@ pub fn hears_requests(pattern: &str) -> bool {
 }
 
 /// Returns whether a pattern matches a report that a foreign app emits for a notify, so that each event could cause the next there.
-pub(crate) fn feeds_back(pattern: &str) -> bool {
+///
+/// A node refuses to subscribe to such a pattern at a foreign app, as `not-exposed`.
+#[must_use]
+pub fn feeds_back(pattern: &str) -> bool {
     const REPORTS: [&str; 3] = [
         "nacp:outbound:notify",
         "nacp:internal:backlog:warning",

@@ -151,7 +151,7 @@ pub use consumer::Consumer;
 pub use dial_error::DialError;
 pub use event::{Answered, Authorize, Event, Requested, Settlement, StreamEnd, Verdict};
 #[doc(hidden)]
-pub use exposure::hears_requests;
+pub use exposure::{feeds_back, hears_requests};
 pub use grants::{Allowed, Grants};
 pub use ids::{AuthorizeId, DialId, PeerId, RunningId, StreamId, SubscriptionId, Token};
 pub use info::{LinkInfo, NodeInfo, Times, Totals};

@@ -169,7 +169,10 @@ impl Link {
         visit(self.liveness.deadline(), Due::HeartbeatTimeout);
         visit(self.liveness.next_heartbeat(), Due::Heartbeat);
         visit(session.introduction().next(), Due::Introduction);
-        visit(session.sentinel_deadline(), Due::Sentinel);
+        visit(
+            session.sentinel_deadline().filter(|_| state.is_online()),
+            Due::Sentinel,
+        );
         visit(self.calls.next_deadline(), Due::Call);
         visit(self.outbound.next_room_check(), Due::Room);
     }
@@ -297,7 +300,7 @@ impl Link {
             } else {
                 timeout
             };
-            route.is_receiving(now) || route.has_moved(window, now)
+            route.is_receiving(now) || route.has_moved(window, now) || route.is_held()
         };
         // A gateway is challenged to learn whether its connection works, which any later message shows.
         let do_messages_count = !self.liveness.is_challenging()
@@ -426,6 +429,11 @@ impl Link {
 
     pub(crate) fn own_peer(&self) -> Option<PeerId> {
         self.cx.state.own_peer()
+    }
+
+    /// Returns the app's own connection, even if the link is offline because that is silent.
+    pub(crate) fn connection(&self) -> Option<PeerId> {
+        self.own_peer().or(self.cx.state.silent_peer())
     }
 
     pub(crate) fn gateway(&self) -> Option<LinkKey> {

@@ -43,7 +43,7 @@ use crate::{Cause, Config, DialId, Event, PeerId, Source, Transmit};
 use draining::Delivery;
 use ending::Phase;
 use evicted::EvictedLinks;
-use gateway::{Fabric, Senders, Watchers};
+use gateway::{Fabric, ForeignSenders, Senders, Watchers};
 use memory::Memory;
 use registration::{Admission, Admitted, Dials};
 use routing::{Absences, Gateways, Links, Refusals};
@@ -116,6 +116,7 @@ pub struct Node {
     fabric: Option<Box<Fabric>>,
     watchers: Watchers,
     senders: Senders,
+    foreign: ForeignSenders,
     departed: Departed,
     phase: Phase,
     delivery: Option<Box<Delivery>>,

@@ -194,6 +194,10 @@ pub(crate) struct Peer {
     has_compact_acks: bool,
     kept: Option<Box<Kept>>,
     is_paused: bool,
+    /// Whether a gateway does not read it, because the destination of its messages is behind.
+    is_held: bool,
+    /// Whether its link is offline until something arrives on it.
+    is_silent: bool,
     transfers: Option<Box<Transfers>>,
     /// When a peer that is not bound is given up, or the admission of a bound one expires.
     limit: Option<Instant>,
@@ -233,6 +237,8 @@ impl Peer {
             has_compact_acks: false,
             kept: None,
             is_paused: false,
+            is_held: false,
+            is_silent: false,
             transfers: None,
             limit: None,
             alarm: Alarm::of(Timer::Peer(id)),
@@ -273,6 +279,14 @@ impl Peer {
 
     pub(crate) const fn set_web(&mut self) {
         self.is_web = true;
+    }
+
+    pub(crate) const fn is_silent(&self) -> bool {
+        self.is_silent
+    }
+
+    pub(crate) const fn set_silent(&mut self, is_silent: bool) {
+        self.is_silent = is_silent;
     }
 
     pub(crate) const fn set_shared(&mut self) {
@@ -690,15 +704,24 @@ impl Peer {
         self.sent.control - self.accepted.control - self.relayed_control
     }
 
-    /// Pauses reading from a peer that does not read our control messages.
+    pub(crate) const fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    pub(crate) fn set_held(&mut self, is_held: bool, out: &mut Out) {
+        self.is_held = is_held;
+        self.turn_reading(out);
+    }
+
+    /// Pauses reading from a peer that is held, or does not read our control messages.
     #[inline]
     fn turn_reading(&mut self, out: &mut Out) {
         let unaccepted = self.unaccepted_control();
         let peer = self.id;
-        if !self.is_paused && unaccepted > MAX_CONTROL {
+        if !self.is_paused && (self.is_held || unaccepted > MAX_CONTROL) {
             self.is_paused = true;
             out.transmit(Transmit::Pause { peer });
-        } else if self.is_paused && unaccepted <= MAX_CONTROL / 2 {
+        } else if self.is_paused && !self.is_held && unaccepted <= MAX_CONTROL / 2 {
             self.is_paused = false;
             out.transmit(Transmit::Resume { peer });
         }

@@ -23,18 +23,34 @@ pub(crate) struct Record {
     pub(crate) submitted_at: Option<Instant>,
     /// Whether the caller has abandoned it, so that it is not replayed.
     pub(crate) is_cancelled: bool,
-    /// Whether it must not be replayed to a new instance of the app.
-    pub(crate) is_at_most_once: bool,
+    pub(crate) repeat: Repeat,
     /// Whether it is a request that a notice of its abandonment may overtake.
     pub(crate) repeats_notice: bool,
     /// Keeps a large payload charged while other links hold it too.
     pub(crate) _share: Option<Box<Share>>,
 }
 
+/// Whether a record may be replayed to a new instance of the app.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Repeat {
+    Always,
+    /// Its key keeps it from running twice, unless it has gone to a foreign app.
+    UnderKey,
+    Never,
+}
+
 impl Record {
     /// Returns whether it may have run already, and so must not reach another session of the app.
     pub(crate) const fn is_spent(&self) -> bool {
-        self.submitted_at.is_some() && self.is_at_most_once
+        self.submitted_at.is_some() && matches!(self.repeat, Repeat::Never)
+    }
+
+    /// Returns whether an app may handle it twice without harm.
+    pub(crate) fn is_idempotent(&self) -> bool {
+        match self.message_type {
+            MessageType::Request => self.repeat == Repeat::Always,
+            other => other == MessageType::Response,
+        }
     }
 }
 

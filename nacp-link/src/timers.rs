@@ -15,6 +15,8 @@ pub(crate) enum Timer {
     Beats,
     /// The other gateways.
     Fabric,
+    /// The foreign senders that a gateway does not read.
+    Pauses,
     /// The responses that a drain waits for.
     Delivery,
     /// The node itself, while it terminates.

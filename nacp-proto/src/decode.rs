@@ -3,10 +3,11 @@
 use bytes::Bytes;
 
 use crate::{
-    AppId, Body, DecodeError, Decoded, Envelope, Malformed, Message, MessageType, Outcome, Payload,
-    Register, RequestKind, RequestOptions, Response, Signal, Text, Version,
+    AppId, Body, DecodeError, Decoded, Envelope, Excess, Malformed, Message, MessageType, Outcome,
+    Payload, Register, RequestKind, RequestOptions, Response, Signal, Text, Version,
     compact::{self, Compact},
     fields::{Field, each_entry},
+    reassembly::Abridged,
     scan::{MAX_DEPTH, ScanError, Scanner},
 };
 
@@ -18,8 +19,8 @@ impl Message {
     ///
     /// # Errors
     ///
-    /// Fails if the envelope is unusable. A map with a usable envelope but an invalid meta or payload is returned as
-    /// [`Decoded::Malformed`].
+    /// Fails if the envelope is unusable. A map with a usable envelope but an invalid meta or payload, or with a payload that nests
+    /// too deep, is returned as [`Decoded::Malformed`].
     pub fn decode(bytes: &Bytes) -> Result<Decoded, DecodeError> {
         Self::decode_after(bytes, None)
     }
@@ -39,9 +40,24 @@ impl Message {
         }
     }
 
+    /// Decodes what [`FrameDecoder::abridge_above`](crate::FrameDecoder::abridge_above) has left of a message, as
+    /// [`Decoded::Malformed`]. Returns `None` for anything else, or if the envelope does not precede the payload.
+    #[doc(hidden)]
+    #[cold]
+    pub fn decode_abridged(bytes: &Bytes) -> Option<Decoded> {
+        let mut keys = Keys::default();
+        keys.read_ends(Abridged::ends(bytes)?);
+        Self::decode_keys(&keys, bytes).ok()
+    }
+
     fn decode_map(bytes: &Bytes) -> Result<Decoded, DecodeError> {
         let mut keys = Keys::default();
         keys.read(bytes)?;
+        Self::decode_keys(&keys, bytes)
+    }
+
+    #[inline]
+    fn decode_keys(keys: &Keys<'_>, bytes: &Bytes) -> Result<Decoded, DecodeError> {
         let type_name = keys.message_type.text_bytes();
         let type_name = type_name.ok_or(DecodeError::Unusable { key: "type" })?;
         let Some(message_type) = MessageType::from_wire(&type_name) else {
@@ -65,6 +81,9 @@ impl Message {
                 message_type,
                 bad_target_sub_name: message_type == MessageType::Subscribe
                     && keys.target_sub_name().is_none(),
+                parent_id: keys.meta.parent_id.message_id(),
+                kind: keys.meta.request_kind(),
+                excess: keys.excess,
             }),
         })
     }
@@ -82,6 +101,7 @@ struct Keys<'a> {
     payload: Field<'a>,
     meta: Meta<'a>,
     has_meta: bool,
+    excess: Option<Excess>,
 }
 
 /// How `v` and the next key lie in nearly every message: in ours, and in those of the reference.
@@ -141,7 +161,7 @@ impl<'a> Keys<'a> {
                 b"from" => self.from = Field::read(scanner, depth)?,
                 b"to" => self.to = Field::read(scanner, depth)?,
                 b"t" => self.time = Field::read(scanner, depth)?,
-                b"payload" => self.payload = Field::read(scanner, depth)?,
+                b"payload" => self.read_payload(scanner, depth)?,
                 b"meta" => {
                     self.meta = Meta::default();
                     self.has_meta = self.meta.read(scanner, depth)?;
@@ -155,6 +175,34 @@ impl<'a> Keys<'a> {
             Ok(())
         } else {
             Err(DecodeError::NotAMap)
+        }
+    }
+
+    fn read_payload(&mut self, scanner: &mut Scanner<'a>, depth: usize) -> Result<(), ScanError> {
+        let start = scanner.clone();
+        match Field::read(scanner, depth) {
+            Err(ScanError::TooDeep { .. }) => {
+                (*scanner, self.excess) = (start, Some(Excess::Depth));
+                scanner.skip_deep_item()
+            }
+            payload => payload.map(|payload| self.payload = payload),
+        }
+    }
+
+    /// Reads the keys before the payload from the first bytes of a message, and a meta that follows it from the last.
+    fn read_ends(&mut self, (first, last): (&'a [u8], &'a [u8])) {
+        const KEY: &[u8] = b"\x64meta";
+        // It fails where the bytes end.
+        let _ = self.read_any(first);
+        self.excess = Some(Excess::Size);
+        let meta_at = |at: usize| {
+            let mut scanner = Scanner::new(last.get(at..)?.strip_prefix(KEY)?);
+            let mut meta = Meta::default();
+            let is_map = meta.read(&mut scanner, MAX_DEPTH - 1).ok()?;
+            (is_map && scanner.finish().is_ok()).then_some(meta)
+        };
+        if !self.has_meta {
+            self.meta = (0..last.len()).rev().find_map(meta_at).unwrap_or_default();
         }
     }
 
@@ -187,7 +235,7 @@ impl<'a> Keys<'a> {
 
     /// `None` if meta or payload do not fit the type.
     fn body(&self, message_type: MessageType, bytes: &Bytes) -> Option<Body> {
-        let meta = self.has_meta.then_some(&self.meta)?;
+        let meta = (self.has_meta && self.excess.is_none()).then_some(&self.meta)?;
         Some(match message_type {
             MessageType::Register => {
                 let version = read_version(self.version)?;
@@ -204,7 +252,7 @@ impl<'a> Keys<'a> {
                 target_sub_id: read_key(self.payload, b"targetSubId")?.message_id()?,
             },
             MessageType::Request => Body::Request {
-                kind: RequestKind::from_wire(&meta.kind.text_bytes()?)?,
+                kind: meta.request_kind()?,
                 target: meta.target.optional(Field::to_text)?,
                 payload: self.payload(bytes),
                 options: meta.request_options()?,
@@ -281,6 +329,10 @@ impl<'a> Meta<'a> {
         })
     }
 
+    fn request_kind(&self) -> Option<RequestKind> {
+        RequestKind::from_wire(&self.kind.text_bytes()?)
+    }
+
     fn response(&self, payload: Payload) -> Option<Response> {
         let outcome = if self.is_ok.bool()? {
             Outcome::Ok
@@ -293,10 +345,7 @@ impl<'a> Meta<'a> {
             parent_id: self.parent_id.message_id()?,
             outcome,
             // The reference echoes the kind of a request that it did not know.
-            kind: self
-                .kind
-                .text_bytes()
-                .and_then(|kind| RequestKind::from_wire(&kind)),
+            kind: self.request_kind(),
             payload,
             seq: self.seq.optional(Field::unsigned)?,
             is_joined: self.is_joined.optional(Field::bool)?,

@@ -1,4 +1,4 @@
-use crate::{AppId, Body, Message, MessageId, MessageType, Text};
+use crate::{AppId, Body, Message, MessageId, MessageType, RequestKind, Text};
 
 /// The fields common to all message types.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,7 +36,7 @@ pub struct EnvelopeRef<'a> {
 pub enum Decoded {
     /// A valid message.
     Message(Message),
-    /// A known type with a bad meta or payload.
+    /// A known type with a bad meta or payload, or with one beyond a limit.
     Malformed(Malformed),
     /// A type that this version does not know.
     Unknown {
@@ -47,7 +47,7 @@ pub enum Decoded {
     },
 }
 
-/// A message whose meta or payload does not fit its type.
+/// A message whose meta or payload does not fit its type, or exceeds a limit.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Malformed {
     /// The envelope.
@@ -56,6 +56,22 @@ pub struct Malformed {
     pub message_type: MessageType,
     /// `true` for a subscribe without a usable name.
     pub bad_target_sub_name: bool,
+    /// The message that it refers to, if its meta names one.
+    pub parent_id: Option<MessageId>,
+    /// The kind of a request or its response, if its meta names one.
+    pub kind: Option<RequestKind>,
+    /// The limit that its payload exceeds, if that is the fault.
+    pub excess: Option<Excess>,
+}
+
+/// A limit that a foreign peer cannot know of (specification, 3.2.4).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "the specification has these two")]
+pub enum Excess {
+    /// The message nests more than 128 levels deep.
+    Depth,
+    /// The message is larger than the receiver accepts.
+    Size,
 }
 
 impl Decoded {

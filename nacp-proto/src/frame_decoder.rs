@@ -268,6 +268,13 @@ impl FrameDecoder {
         self.reassembler.handle_registered();
     }
 
+    /// From now on, keeps only both ends of a message above this size or the maximum, for
+    /// [`Message::decode_abridged`](crate::Message::decode_abridged). With `None`, a message above the maximum is an error again.
+    #[doc(hidden)]
+    pub fn abridge_above(&mut self, bytes: Option<u64>) {
+        self.reassembler.abridge_above(bytes);
+    }
+
     /// As [`Reassembler::poll_timeout`].
     #[must_use]
     #[inline]

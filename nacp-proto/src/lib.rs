@@ -104,7 +104,7 @@ pub use chunker::{ChunkSize, ChunkSizeError, Chunker, Frame, Frames, OversizedMe
 #[doc(hidden)]
 pub use compact::Compact;
 pub use decode_error::DecodeError;
-pub use decoded::{Decoded, Envelope, EnvelopeRef, Malformed};
+pub use decoded::{Decoded, Envelope, EnvelopeRef, Excess, Malformed};
 #[cfg(feature = "deflate")]
 #[doc(hidden)]
 pub use deflate::{Deflater, Inflater};

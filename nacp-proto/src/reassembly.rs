@@ -9,10 +9,12 @@ use crate::{FrameError, FrameHeader, MsgId};
 use self::partial::Partial;
 use self::spare::Spare;
 
+mod abridged;
 mod limits;
 mod partial;
 mod spare;
 
+pub(crate) use self::abridged::Abridged;
 pub use self::limits::ReassemblyLimits;
 
 /// Reassembles one connection's frames into messages (specification, section 2).
@@ -42,6 +44,8 @@ pub use self::limits::ReassemblyLimits;
 pub struct Reassembler {
     limits: ReassemblyLimits,
     registered: bool,
+    /// The size above which a message is abridged. Without one, a message that is too large is an error.
+    abridges_above: Option<u64>,
     /// Messages between two of their frames.
     parked: HashMap<MsgId, Partial>,
     /// What the parked ones hold.
@@ -69,6 +73,7 @@ impl Reassembler {
         Self {
             limits,
             registered: false,
+            abridges_above: None,
             parked: HashMap::new(),
             parked_bytes: 0,
             open: None,
@@ -81,6 +86,14 @@ impl Reassembler {
     /// Lifts the limit on bytes received before a register.
     pub const fn handle_registered(&mut self) {
         self.registered = true;
+    }
+
+    pub(crate) fn abridge_above(&mut self, bytes: Option<u64>) {
+        self.abridges_above = bytes.map(|bytes| bytes.min(self.limits.max_message_bytes));
+    }
+
+    fn abridges(&self, header: &FrameHeader) -> bool {
+        (self.abridges_above).is_some_and(|limit| u64::from(header.total_size) > limit)
     }
 
     /// Adds a complete frame, and returns the message if it is now complete.
@@ -177,6 +190,11 @@ impl Reassembler {
         self.parked_bytes + self.open.as_ref().map_or(0, |open| open.message.held())
     }
 
+    /// Also counts what abridging has discarded.
+    fn received_bytes(&self) -> usize {
+        self.unfinished_bytes() + self.unfinished().map(Partial::discarded).sum::<usize>()
+    }
+
     /// Lets go of the buffer of the last large message, which is kept for up to 1 s for the next one.
     pub(crate) fn drop_spare(&mut self) {
         self.spare = None;
@@ -205,7 +223,9 @@ impl Reassembler {
 
     /// Whether the frame is the whole of a message of which nothing has come.
     pub(crate) fn is_alone(&self, header: &FrameHeader) -> bool {
-        header.is_whole() && (self.parked.is_empty() || !self.parked.contains_key(&header.msg_id))
+        header.is_whole()
+            && (self.parked.is_empty() || !self.parked.contains_key(&header.msg_id))
+            && !self.abridges(header)
     }
 
     /// Checks the size limits, counting `more` bytes in addition to those already held.
@@ -214,12 +234,12 @@ impl Reassembler {
         header: &FrameHeader,
         more: usize,
     ) -> Result<(), FrameError> {
-        if u64::from(header.total_size) > self.limits.max_message_bytes {
+        if u64::from(header.total_size) > self.limits.max_message_bytes && !self.abridges(header) {
             let limit = self.limits.max_message_bytes;
             return self.fail(FrameError::MessageTooLarge { limit });
         }
         if !self.registered
-            && (self.unfinished_bytes() + more) as u64 > self.limits.max_unregistered_bytes
+            && (self.received_bytes() + more) as u64 > self.limits.max_unregistered_bytes
         {
             let limit = self.limits.max_unregistered_bytes;
             return self.fail(FrameError::MessageTooLarge { limit });
@@ -254,6 +274,13 @@ impl Reassembler {
         }
         if let Some(at) = message.overlap(header.offset, header.body_len) {
             return self.fail(FrameError::Overlapping { at });
+        }
+        // Early bytes cannot be discarded, since only the order shows which are the last.
+        if let Some(limit) = self.abridges_above
+            && self.abridges(header)
+            && !message.continues(header.offset)
+        {
+            return self.fail(FrameError::MessageTooLarge { limit });
         }
         let counted = message.buffer(header.offset).len();
         let missing = header.body_len as usize;
@@ -294,6 +321,7 @@ impl Reassembler {
 
     /// Counts what has come into the open body since the last time.
     pub(crate) fn count_body(&mut self, now: Instant) -> Result<(), FrameError> {
+        let abridges = (self.open.as_ref()).is_some_and(|open| self.abridges(&open.header));
         let Some(open) = self.open.as_mut() else {
             return Ok(());
         };
@@ -302,7 +330,10 @@ impl Reassembler {
         if came == 0 {
             return Ok(());
         }
-        open.counted = len;
+        if abridges {
+            open.message.abridge();
+        }
+        open.counted = open.message.buffer(open.header.offset).len();
         open.missing -= came;
         open.message.progress_at = now;
         open.message.fresh += came as u64;

@@ -47,6 +47,9 @@ pub enum ScanError {
 /// The first byte of a number in double precision.
 pub(crate) const DOUBLE: u8 = 0xfb;
 
+/// JavaScript's `undefined`.
+pub(crate) const UNDEFINED: u8 = 0xf7;
+
 /// Fewer items of an array are skipped faster one by one.
 const MANY_ITEMS: u64 = 64;
 
@@ -227,6 +230,24 @@ impl<'a> Scanner<'a> {
                 if self.take_short_text().is_none() {
                     return self.skip_any(depth);
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes past one whole item of any depth, without recursion. Only indefinite lengths still nest at most [`MAX_DEPTH`] levels.
+    pub(crate) fn skip_deep_item(&mut self) -> Result<(), ScanError> {
+        let mut left = 1_u64;
+        while left > 0 {
+            left -= 1;
+            let at = self.at();
+            let head = self.head()?;
+            if head.is(Major::Tag) {
+                left += 1;
+            } else if (head.is(Major::Array) || head.is(Major::Map)) && !head.is_indefinite() {
+                left = left.saturating_add(head.items());
+            } else {
+                self.skip_content(head, at, MAX_DEPTH)?;
             }
         }
         Ok(())

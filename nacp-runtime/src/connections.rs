@@ -80,7 +80,11 @@ impl Connections {
                 };
                 let (io, account) = (io(peer)?, node.account(peer).cloned());
                 io.sender.suggest_chunk_size(size);
-                io.command(Command::Registered { native, account });
+                let foreign_limit = (!native).then(|| node.max_foreign_message_bytes());
+                io.command(Command::Registered {
+                    foreign_limit,
+                    account,
+                });
                 if let Some(attempt) = self.peers.get(peer)?.attempt.upgrade() {
                     attempt.handle_registered();
                 }

@@ -42,6 +42,7 @@ pub struct Receiver {
     away_since: Option<Instant>,
     /// When bytes last arrived.
     read_at: Option<std::time::Instant>,
+    is_registered: bool,
     /// Whether TCP acknowledges each read at once.
     quickack: bool,
     activity: Activity,
@@ -94,6 +95,7 @@ impl Receiver {
             timer: None,
             away_since: None,
             read_at: None,
+            is_registered: false,
             quickack: false,
             was_late: false,
             activity: Activity::default(),
@@ -138,8 +140,17 @@ impl Receiver {
 
     /// Lifts the limit on bytes received before a register. Call it when the peer's app is bound,
     /// or at once for a trusted peer. Until then, a message above 1 MiB by default ends the connection.
-    pub const fn registered(&mut self) {
+    pub fn registered(&mut self) {
+        self.is_registered = true;
         self.decoder.handle_registered();
+        self.decoder.abridge_above(None);
+    }
+
+    /// Receives a message above this size in bytes, or above the maximum, as [`Decoded::Malformed`] and without buffering it, so that
+    /// the connection stays open. Call it after [`registered`](Self::registered) for a foreign peer, which knows no limit and would
+    /// replay the message for ever.
+    pub fn skip_messages_above(&mut self, bytes: u64) {
+        self.decoder.abridge_above(Some(bytes));
     }
 
     /// Disables delayed TCP acknowledgements (`TCP_QUICKACK`; specification, section 14).
@@ -319,7 +330,12 @@ impl Receiver {
     #[inline]
     fn take_in(&mut self, bytes: Bytes) {
         let previous = self.batch.messages.last().map(|last| &last.decoded);
-        match Message::decode_after(&bytes, previous.or(self.hint.as_deref())) {
+        let decoded = Message::decode_after(&bytes, previous.or(self.hint.as_deref()));
+        if !self.is_registered {
+            // A foreign peer's replay can begin in the same read as its handshake.
+            self.skip_messages_above(u64::MAX);
+        }
+        match decoded.or_else(|error| Message::decode_abridged(&bytes).ok_or(error)) {
             Ok(decoded) => self.batch.messages.push(Inbound { bytes, decoded }),
             Err(error) => self.end = Some(End::Fault(Fault::Decode(error))),
         }

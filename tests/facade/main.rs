@@ -15,6 +15,7 @@ mod contracts;
 mod dropped_calls;
 mod ending;
 mod feedback;
+mod foreign_limits;
 mod forms;
 mod frames;
 mod gateways;
@@ -45,6 +46,8 @@ mod registering;
 mod retries;
 mod rights;
 mod round_trips;
+#[cfg(feature = "axum")]
+mod routes;
 mod secured;
 mod sequential;
 mod shutdown;

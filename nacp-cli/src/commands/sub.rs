@@ -1,7 +1,6 @@
 //! Subscribes to an app's events and prints them.
 
 mod merged;
-mod recursion;
 pub(crate) mod template;
 
 use std::collections::BTreeSet;
@@ -11,6 +10,7 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use nacp::Undelivered;
 use nacp::events::{Notification, StreamEnd, SubscribeError};
+use nacp::link::feeds_back;
 use nacp::monitor::LinkState;
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
@@ -28,7 +28,6 @@ use crate::ui::output::{Format, Notes, Output};
 use crate::value::Json;
 use crate::value::duration::duration;
 use merged::{Heard, Merged};
-use recursion::Trigger;
 use template::Template;
 
 const EXAMPLES: &str = "\
@@ -42,7 +41,7 @@ Examples:
 
 Names are segments joined by `:`; in a pattern, * matches exactly one segment.
 The default patterns omit events with nine or more segments, and those with
-three or four segments from a NASDK app: see --force.
+three or four segments from a NASDK app, which they could freeze.
 
 With -n, --timeout limits the total wait. Without -n, it limits only connecting
 and subscribing. Reconnects are automatic and noted on standard error. If the
@@ -71,10 +70,6 @@ pub(crate) struct SubArgs {
     /// Format each event with a template
     #[arg(long, value_name = "TEMPLATE")]
     pub(crate) format: Option<String>,
-
-    /// Send every pattern without a warning, even one that can freeze or overload a NASDK app
-    #[arg(long, hide_short_help = true)]
-    pub(crate) force: bool,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,
@@ -180,11 +175,11 @@ impl Listening<'_> {
         let peer = session.connect(deadline).await?;
         let mut changes = session.node.watch_links();
         self.is_counted = session.node.link(&peer).is_some_and(|link| link.is_native);
-        if !self.is_counted && !self.args.force {
+        if !self.is_counted {
             if self.args.patterns.is_empty() {
                 self.omit_recursive(&peer, output.notes());
             } else {
-                self.check_typed(&peer, output.notes())?;
+                self.check_typed(&peer)?;
             }
         }
         let mut events = self.subscribe(session, &peer, deadline).await?;
@@ -229,7 +224,7 @@ impl Listening<'_> {
 
     /// Omits the default patterns that could trigger themselves.
     fn omit_recursive(&mut self, peer: &AppId, notes: Notes) {
-        self.patterns.retain(|it| Trigger::of(it).is_none());
+        self.patterns.retain(|it| !feeds_back(it));
         notes.warning(format_args!(
             "events with three or four segments are not shown: at {peer}, their default patterns \
              would also match events that its notifies cause, which freezes or overloads a \
@@ -237,25 +232,17 @@ impl Listening<'_> {
         ));
     }
 
-    /// Refuses a typed pattern that would freeze the app, and warns of those that could overload it.
-    fn check_typed(&self, peer: &AppId, notes: Notes) -> Result<(), Failure> {
-        for pattern in &self.patterns {
-            match (escaped(pattern), Trigger::of(pattern)) {
-                (pattern, Some(Trigger::EveryNotify)) => {
-                    let failure = Failure::usage(format!(
-                        "{pattern} would match the notifies that {peer} sends for it, which \
-                         freezes a NASDK app"
-                    ));
-                    return Err(failure.hint(format!("{NARROW_IT}; --force sends it anyway")));
-                }
-                (pattern, Some(Trigger::DroppedNotify(event))) => notes.warning(format_args!(
-                    "{pattern} matches {event}, which {peer} emits when it drops a notify: if \
-                     this command is killed or cut off, that can overload a NASDK app"
-                )),
-                (_, None) => {}
-            }
-        }
-        Ok(())
+    /// Explains why a typed pattern would be refused.
+    fn check_typed(&self, peer: &AppId) -> Result<(), Failure> {
+        let Some(pattern) = self.patterns.iter().find(|it| feeds_back(it)) else {
+            return Ok(());
+        };
+        let pattern = escaped(pattern);
+        let message = format!(
+            "{pattern} would match the events that {peer} emits for its own notifies, which \
+             freezes or overloads a NASDK app"
+        );
+        Err(Failure::usage(message).hint(NARROW_IT))
     }
 
     async fn subscribe(

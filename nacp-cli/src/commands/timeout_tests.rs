@@ -402,7 +402,6 @@ async fn sub_waits_for_a_number_of_events_no_longer_than_its_timeout() {
         count: Some(1),
         idle: None,
         format: None,
-        force: false,
         dial: DialArgs {
             timeout: Some(TIMEOUT),
             ..DialArgs::default()

@@ -563,7 +563,7 @@ fn sub_prints_the_events_of_an_app_that_leaves_before_confirming_every_pattern()
     });
     let target = format!("brief@{address}");
     for (options, code) in [(&[][..], 6), (&["-n", "1"], 0)] {
-        let run = run(&[&["sub", "-t", &target, "--force", "c:d", "a:b"], options].concat());
+        let run = run(&[&["sub", "-t", &target, "c:d", "a:b"], options].concat());
         assert_eq!((run.code, &*run.stdout), (code, "a:b 1\n"), "{run:?}");
     }
 }

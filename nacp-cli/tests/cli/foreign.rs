@@ -139,22 +139,21 @@ fn commands_work_through_a_native_gateway_named_or_not() {
 }
 
 #[test]
-fn a_self_triggering_pattern_is_sent_only_with_force() {
+fn a_self_triggering_pattern_is_never_sent() {
     for name in ["w", "gateway"] {
         let (address, patterns) = typescript(name);
-        for (args, code, is_sent) in [
-            (&["sub", "-n1"][..], 0, false),
-            (&["watch", "-n1"], 0, false),
-            (&["top", "--once"], 0, false),
-            (&["sub", "-n1", "*:*", "*:*:*"], 2, false),
-            (&["sub", "-n1", "*:*", "nacp:*:notify"], 2, false),
-            (&["sub", "-n1", "*:*", "*:*:*", "--force"], 0, true),
+        for (args, code) in [
+            (&["sub", "-n1"][..], 0),
+            (&["watch", "-n1"], 0),
+            (&["top", "--once"], 0),
+            (&["sub", "-n1", "*:*", "*:*:*"], 2),
+            (&["sub", "-n1", "*:*", "nacp:*:notify"], 2),
         ] {
             let run = run(&[args, &["-t", &format!("w@{address}")]].concat());
             let sent: Vec<_> = patterns.try_iter().collect();
             assert_eq!(
                 (run.code, sent.contains(&"*:*:*".to_owned())),
-                (code, is_sent),
+                (code, false),
                 "{args:?}: {run:?}"
             );
         }
@@ -179,26 +178,19 @@ fn no_default_pattern_matches_an_event_that_a_notify_can_cause() {
 }
 
 #[test]
-fn a_typed_pattern_that_matches_the_loss_of_a_notify_is_sent_with_a_warning() {
+fn a_typed_pattern_that_matches_the_loss_of_a_notify_is_refused() {
     let (address, patterns) = typescript("w");
     let target = format!("w@{address}");
-    for (pattern, event) in [
-        ("*:*:*:*", Some("nacp:internal:backlog:warning")),
-        ("nacp:*:*:warning", Some("nacp:internal:backlog:warning")),
-        ("nacp:internal:*:error", Some("nacp:internal:route:error")),
-        ("nacp:internal:napp:*", None),
-        ("order:*:*:*", None),
+    for (pattern, expected) in [
+        ("*:*:*:*", (2, false)),
+        ("nacp:*:*:warning", (2, false)),
+        ("nacp:internal:*:error", (2, false)),
+        ("nacp:internal:napp:*", (0, true)),
+        ("order:*:*:*", (0, true)),
     ] {
         let run = run(&["sub", "-n1", "*:*", pattern, "-t", &target]);
         let is_sent = patterns.try_iter().any(|sent| sent == pattern);
-        assert_eq!((run.code, is_sent), (0, true), "{run:?}");
-        let warning = event.map(|event| {
-            format!(
-                "warning: {pattern} matches {event}, which w emits when it drops a notify: if \
-                 this command is killed or cut off, that can overload a NASDK app"
-            )
-        });
-        assert_eq!(warnings(&run.stderr), Vec::from_iter(warning));
+        assert_eq!((run.code, is_sent), expected, "{run:?}");
     }
 }
 
@@ -240,21 +232,4 @@ fn a_job_key_is_reported_as_ignored() {
         run.stderr.starts_with("warning: w ignores job keys"),
         "{run:?}"
     );
-}
-
-#[test]
-fn http_is_named_as_an_unsupported_transport() {
-    for args in [
-        &["probe", "http://127.0.0.1:1"][..],
-        &["call", "-t", "w@HTTPS://127.0.0.1/nacp", "echo"],
-        &["call", "w@http://127.0.0.1:1", "echo"],
-        &["serve", "http://127.0.0.1:0"],
-    ] {
-        let run = run(args);
-        assert_eq!(run.code, 2, "{run:?}");
-        assert!(
-            run.stderr.contains("the HTTP transport is not supported"),
-            "{run:?}"
-        );
-    }
 }

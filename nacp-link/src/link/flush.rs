@@ -38,6 +38,13 @@ impl Flush {
         }
     }
 
+    /// Returns the same for an unregister that is sent only now, and needs time for its response even if the others' has run out.
+    pub(crate) fn for_late_start(self, out: &Out) -> Self {
+        let is_over = self.timeout.is_some_and(|at| at <= out.now());
+        let timeout = self.deferred(out).filter(|_| is_over).or(self.timeout);
+        Self { timeout, ..self }
+    }
+
     /// Returns the next deadline of a link that has moved, or `None` at the limit.
     pub(super) fn deferred(&self, out: &Out) -> Option<Instant> {
         let next = out.after(DEFERRAL)?;

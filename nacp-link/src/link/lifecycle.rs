@@ -8,10 +8,9 @@ use super::outbound::Evidence;
 use super::session::Continuity;
 use super::state::{Route, Trigger};
 use super::{Flush, Link};
-use crate::exposure::feeds_back;
 use crate::out::Out;
 use crate::report::Reason;
-use crate::{Cause, Event, LinkChange, StreamEnd, Token, Undelivered};
+use crate::{Cause, Event, LinkChange, PeerId, Token, Undelivered};
 
 impl Link {
     /// Binds the app to a route. The grace period ends, heartbeats start afresh, and the backlog is replayed in order.
@@ -38,19 +37,73 @@ impl Link {
 
     /// Returns unacknowledged messages to the head of the backlog, stops heartbeats, and starts the grace period. Waiters and
     /// subscriptions stay. Returns `false` if the link was not online.
+    ///
+    /// A foreign app acknowledges nothing while a handler blocks, and discards its answers if it is reset then. So after a timeout its
+    /// connection stays as [silent](Self::connection), and what that holds is still on its way (specification, 4.3.5).
     pub(crate) fn go_offline(&mut self, cause: Cause, out: &mut Out) -> bool {
         if !self.cx.state.is_online() {
             return false;
         }
-        let is_closed = cause == Cause::Disconnected && self.own_peer().is_some();
-        self.rewind(is_closed.then_some(Evidence::Disconnect), out);
+        let may_be_busy = matches!(cause, Cause::AckTimeout | Cause::HeartbeatTimeout)
+            && self.cx.session.is_foreign()
+            && !self.is_leaving()
+            && self.liveness.may_be_busy();
+        let silent = self.own_peer().filter(|_| may_be_busy);
+        if silent.is_none() || self.cx.config.is_strict() {
+            self.lose_route(cause, self.own_peer(), out.now(), out);
+        }
         self.liveness.stop();
         self.cx.session.introduction_mut().restart(out.now());
         let (since, grace) = (out.now(), out.after(self.cx.config.reconnect_grace));
-        self.transition(Trigger::Lose { since, grace }, cause, None, out);
+        self.transition(
+            Trigger::Lose {
+                since,
+                grace,
+                silent,
+            },
+            cause,
+            None,
+            out,
+        );
         self.enforce_caps(out);
         out.touch(self.cx.key);
         true
+    }
+
+    /// Rewinds the outbox after its route has failed at `since`. `own` is that route if it was the app's own connection.
+    fn lose_route(&mut self, cause: Cause, own: Option<PeerId>, since: Instant, out: &mut Out) {
+        if !matches!(
+            cause,
+            Cause::Expired | Cause::Reauthenticating | Cause::PeerDraining
+        ) {
+            self.outbound.handle_outage(&self.cx, since);
+        }
+        let is_closed = cause == Cause::Disconnected && own.is_some();
+        self.rewind(is_closed.then_some(Evidence::Disconnect), out);
+    }
+
+    /// Brings the link online on its silent connection. The session has lasted, and nothing was lost.
+    pub(crate) fn end_silence(&mut self, out: &mut Out) {
+        let Some(peer) = self.cx.state.silent_peer() else {
+            return;
+        };
+        self.liveness.resume(&self.cx.config, out);
+        self.cx.session.introduction_mut().finish();
+        let route = Route {
+            peer,
+            gateway: None,
+            limits: None,
+        };
+        self.transition(Trigger::Bind { route }, Cause::Registered, Some(true), out);
+        out.touch(self.cx.key);
+    }
+
+    /// Gives up the silent connection, and returns it for the node to close.
+    pub(crate) fn give_up_silent(&mut self, cause: Cause, out: &mut Out) -> Option<PeerId> {
+        let (peer, since) = (self.cx.state.take_silent_peer()?, self.offline_since()?);
+        self.lose_route(cause, Some(peer), since, out);
+        out.touch(self.cx.key);
+        Some(peer)
     }
 
     /// Forgets the app: fails its messages and our calls, and ends the subscriptions and handlers of both sides. The ids for
@@ -145,8 +198,8 @@ impl Link {
     pub(crate) fn identify(&mut self, info: PeerInfo, out: &mut Out) -> Option<bool> {
         self.rewind(None, out);
         let has_sentinel_gap = self.cx.session.take_sentinel_gap();
-        if info.native.is_none() && self.cx.session.is_native() {
-            self.end_feedback_subscriptions(out);
+        if info.native.is_none() && !self.cx.session.is_foreign() {
+            self.refuse_feedback(out);
         }
         let continuity = self.cx.session.identify(info);
         match continuity {
@@ -173,17 +226,6 @@ impl Link {
             }
         }
         Some(continuity == Continuity::Kept)
-    }
-
-    /// Ends the subscriptions that were harmless only because a native app forwards no internal events.
-    fn end_feedback_subscriptions(&mut self, out: &mut Out) {
-        for id in self.calls.streams().confirmed() {
-            if let Some(stream) = self.calls.streams_mut().remove_if(&id, feeds_back) {
-                drop((self.calls.remove(&id), self.outbound.remove(&id)));
-                let why = Some(Reason::NotExposed.as_str().into());
-                stream.end(&self.cx, StreamEnd::Refused { why }, out);
-            }
-        }
     }
 
     /// Starts a check with each heartbeat. Behind a gateway, no disconnect reveals that a foreign app has restarted.
@@ -235,6 +277,7 @@ impl Link {
             calls.pin(id);
         }
         calls.begin_session();
+        outbound.forget_outage();
         for id in &subscriptions {
             self.resubscribe(id, out);
         }

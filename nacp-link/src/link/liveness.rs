@@ -15,9 +15,10 @@ use std::time::{Duration, Instant};
 
 use nacp_proto::MessageId;
 
+use crate::Config;
 use crate::out::{Out, is_aside};
 use crate::peer::{EXPIRY, is_within};
-use delay::Delay;
+use delay::{Delay, MAX_TIMEOUTS};
 use heartbeat::Heartbeat;
 use keepalive::Silence;
 use probes::Probes;
@@ -36,6 +37,8 @@ pub(crate) struct Liveness {
     heard: Option<Instant>,
     /// No timeout counts against the app before this time.
     postponed_until: Option<Instant>,
+    /// How often a silent connection has carried something since the last ACK.
+    returns: u8,
     messages: u64,
     /// Counts what else has arrived: parts of messages, and messages for other apps.
     other_input: u64,
@@ -46,7 +49,20 @@ impl Liveness {
     pub(super) fn start(&mut self, first_heartbeat: Option<Instant>, is_leading: bool) {
         self.heartbeat.start(first_heartbeat, is_leading);
         (self.probes, self.delay, self.postponed_until) = (None, None, None);
-        (self.silence, self.heard) = (None, None);
+        (self.silence, self.heard, self.returns) = (None, None, 0);
+    }
+
+    /// Continues on a connection that has been silent. The app gets a whole timeout for the ACKs that are overdue.
+    pub(super) fn resume(&mut self, config: &Config, out: &Out) {
+        let first = config.heartbeat_interval.and_then(|it| out.after(it / 2));
+        self.heartbeat.start(first, false);
+        self.postponed_until = out.after(config.ack_timeout);
+        self.returns = self.returns.saturating_add(1);
+    }
+
+    /// Returns `false` for an app that keeps talking but never acknowledges.
+    pub(super) fn may_be_busy(&self) -> bool {
+        u32::from(self.returns) < MAX_TIMEOUTS - 1
     }
 
     /// Stops sending heartbeats, and waiting for the last one.
@@ -66,6 +82,7 @@ impl Liveness {
     /// Handles the ACK of one of our messages that has arrived on the link's route, or a response in its place.
     #[inline]
     pub(crate) fn handle_proof(&mut self, id: &MessageId, now: Instant) {
+        self.returns = 0;
         if is_aside(id) {
             // The first two acknowledge nothing, and the interval after our own heartbeat has begun when it was sent.
             if *id == KEEPALIVE || *id == EXPIRY || self.heartbeat.awaited() == Some(id) {

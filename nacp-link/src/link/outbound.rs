@@ -30,7 +30,7 @@ use nacp_queue::{Caps, Load, Outbox, Part, Place};
 use super::context::Context;
 use crate::Config;
 use crate::out::{self, Out};
-use crate::record::Record;
+use crate::record::{Record, Repeat};
 use crate::report::{MessageReport, Reason};
 use capacity::Backpressure;
 use confirmation::Confirmation;
@@ -171,9 +171,9 @@ impl Outbound {
         false
     }
 
-    pub(super) fn set_at_most_once(&mut self, id: &MessageId, is_at_most_once: bool) {
+    pub(super) fn set_repeat(&mut self, id: &MessageId, repeat: Repeat) {
         if let Some(record) = self.get_mut(id) {
-            record.is_at_most_once = is_at_most_once;
+            record.repeat = repeat;
         }
     }
 

@@ -1,17 +1,22 @@
 //! Routes the app's messages, once they have passed the source check (specification, section 8).
 
 use nacp_proto::{
-    Body, Malformed, Message, MessageId, MessageType, Payload, RequestKind, Response, Signal, Text,
+    Body, Envelope, Excess, Malformed, Message, MessageId, MessageType, Payload, RequestKind,
+    Response, Signal, Text,
 };
 
 use super::Link;
 use super::calls::{self, ABANDON, CallKind};
 use super::inbound::{self, Granted};
 use super::segments::SEGMENT;
+use crate::answer::lost_response;
 use crate::out::Out;
 use crate::peer::QUEUE_PROBE;
 use crate::report::{MessageReport, Reason, Subject};
 use crate::{Event, PeerId, Requested, Tell};
+
+/// So many of a foreign app's unacknowledged responses count as one request. Its ACKs wait behind all the requests of a burst.
+const FOREIGN_UNREAD: usize = 4;
 
 impl Link {
     /// Records a reliable message's id. Returns `false` for a duplicate.
@@ -21,7 +26,16 @@ impl Link {
 
     /// Returns whether the app keeps asking without reading its responses. Its messages then stay unacknowledged.
     pub(crate) fn is_flooded(&self) -> bool {
-        self.outbound.exempt() >= inbound::max_unread_responses(&self.cx)
+        self.unread_responses() >= inbound::max_unread_responses(&self.cx)
+    }
+
+    /// Returns how much the responses that the app has not acknowledged count against its limits.
+    #[inline]
+    fn unread_responses(&self) -> usize {
+        match self.cx.session.is_foreign() {
+            true => self.outbound.exempt() / FOREIGN_UNREAD,
+            false => self.outbound.exempt(),
+        }
     }
 
     /// Handles a new message. Returns `true` if it is the response to our unregister.
@@ -108,7 +122,7 @@ impl Link {
         if requested.kind == RequestKind::Ability && target == Some(ABANDON) {
             return self.handle_abandon(requested, out);
         }
-        let unread = self.outbound.exempt();
+        let unread = self.unread_responses();
         let told = Tell::of(target);
         match self
             .inbound
@@ -230,23 +244,44 @@ impl Link {
             || (Granted::is_in(response) && self.unsubscribe_orphan(parent, out))
     }
 
-    /// Reports a message of a known type with invalid fields, and refuses it if its sender awaits a response.
+    /// Reports a message of a known type that cannot be accepted, and fails the call that it starts or answers.
     pub(crate) fn handle_malformed(&mut self, peer: PeerId, malformed: Malformed, out: &mut Out) {
         use MessageType::{Request, Subscribe, Unsubscribe};
-        let (report, reason) = if malformed.bad_target_sub_name {
-            (MessageReport::SubscribeError, Reason::BadTargetSubName)
-        } else {
-            (MessageReport::MessageError, Reason::Malformed)
+        let (report, reason) = match malformed.excess {
+            _ if malformed.bad_target_sub_name => {
+                (MessageReport::SubscribeError, Reason::BadTargetSubName)
+            }
+            Some(Excess::Size) => (MessageReport::MessageError, Reason::TooLarge),
+            Some(Excess::Depth) | None => (MessageReport::MessageError, Reason::Malformed),
         };
-        let id = malformed.envelope.id.clone();
         let subject = Subject {
-            envelope: malformed.envelope,
+            envelope: malformed.envelope.clone(),
             type_name: Text::from_static(malformed.message_type.as_str()),
             body: None,
         };
         out.report_message(report, Some(peer), reason, subject);
+        let Envelope { id, from, to, time } = malformed.envelope;
         if matches!(malformed.message_type, Request | Subscribe | Unsubscribe) {
-            self.refuse(id, None, reason, out);
+            self.refuse(id, malformed.kind, reason, out);
+        } else if malformed.message_type == MessageType::Response
+            && let Some(parent) = malformed.parent_id
+            // The link's own calls have timeouts.
+            && matches!(self.calls.kind_of(&parent), Some(CallKind::Ability | CallKind::Job(_)))
+        {
+            let why = match malformed.excess {
+                Some(Excess::Size) => "it exceeds the caller's max_message_bytes or memory_max",
+                Some(Excess::Depth) => "it nests more than 128 levels deep",
+                None => "it is malformed",
+            };
+            let body = Body::Response(lost_response(parent, malformed.kind, why));
+            let message = Message {
+                id,
+                from,
+                to,
+                time,
+                body,
+            };
+            self.handle_response(peer, message, out);
         }
     }
 }

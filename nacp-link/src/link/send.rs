@@ -1,12 +1,15 @@
 //! What we ask of the app: requests, signals and subscriptions, and their cancellation (specification, section 8).
 
-use nacp_proto::{Body, MessageId, RequestKind, Signal, Text};
+use nacp_proto::{Body, MessageId, RequestKind, Response, Signal, Text};
 use nacp_queue::Rank;
 
 use super::Link;
 use super::calls::{ABANDON, CallKind, Items, Waiter};
 use super::outbound::Outgoing;
+use crate::exposure::feeds_back;
 use crate::out::Out;
+use crate::record::Repeat;
+use crate::report::Reason;
 use crate::request::opens_streams;
 use crate::{Refused, Request, StreamEnd, Token, Undelivered};
 
@@ -33,8 +36,12 @@ impl Link {
         out: &mut Out,
     ) -> Result<MessageId, Refused> {
         let id = self.enqueue_request(request, token, out)?;
-        if request.key.is_none() && !self.cx.config.is_strict() {
-            self.set_at_most_once(&id, true);
+        if !self.cx.config.is_strict() {
+            let repeat = request
+                .key
+                .as_ref()
+                .map_or(Repeat::Never, |_| Repeat::UnderKey);
+            self.set_repeat(&id, repeat);
         }
         Ok(id)
     }
@@ -71,8 +78,8 @@ impl Link {
         self.call(body, Rank::Usual, call, out)
     }
 
-    pub(crate) fn set_at_most_once(&mut self, id: &MessageId, is_at_most_once: bool) {
-        self.outbound.set_at_most_once(id, is_at_most_once);
+    pub(crate) fn set_repeat(&mut self, id: &MessageId, repeat: Repeat) {
+        self.outbound.set_repeat(id, repeat);
     }
 
     pub(crate) fn signal(
@@ -103,7 +110,26 @@ impl Link {
             is_movable: false,
         };
         let id = self.call(subscribe_body(pattern), Rank::Usual, call, out)?;
-        Ok(self.calls.streams_mut().open(id, pattern.clone()))
+        let number = self.calls.streams_mut().open(id.clone(), pattern.clone());
+        if self.cx.session.is_foreign() && feeds_back(pattern) {
+            self.refuse_subscription(id, out);
+        }
+        Ok(number)
+    }
+
+    /// Ends the subscriptions that would freeze a foreign app, as a native one would refuse them.
+    pub(super) fn refuse_feedback(&mut self, out: &mut Out) {
+        for id in self.calls.streams().with_pattern(feeds_back) {
+            self.refuse_subscription(id, out);
+        }
+    }
+
+    fn refuse_subscription(&mut self, id: MessageId, out: &mut Out) {
+        self.outbound.remove(&id);
+        let call = self.calls.remove(&id);
+        let call = call.unwrap_or(Waiter::internal(CallKind::Subscribe));
+        let refusal = Response::not_ok(id, Reason::NotExposed.as_str());
+        self.calls.complete(&self.cx, call, refusal, out);
     }
 
     /// Renews a subscription that the app has lost. Its reader keeps the stream.

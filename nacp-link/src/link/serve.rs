@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use nacp_proto::{Body, MessageId, Outcome, Payload, RequestKind, RequestOptions, Response, Text};
-use nacp_queue::Rank;
+use nacp_queue::{Part, Rank};
 
 use super::Link;
 use super::calls::{CallKind, Waiter};
@@ -139,9 +139,14 @@ impl Link {
         sent
     }
 
-    /// Returns whether the batched events should be submitted now, before they take much of the backlog.
-    pub(crate) fn has_many_batches(&self) -> bool {
-        self.inbound.batched().count > (self.cx.config.queue_max_count / 16).max(1)
+    /// Returns whether the waiting events should be submitted now, before they take much of the backlog.
+    pub(crate) fn has_many_events(&self) -> bool {
+        // A foreign app gets no batches.
+        let unbatched = match self.cx.session.is_foreign() {
+            true => self.outbound.load(Part::Backlog).count,
+            false => 0,
+        };
+        self.inbound.batched().count + unbatched > (self.cx.config.queue_max_count / 16).max(1)
     }
 
     /// Drops an event that does not fit, leaving a gap that the subscriber can detect.

@@ -30,6 +30,8 @@ pub(crate) enum State {
     Offline {
         since: Instant,
         grace: Option<Instant>,
+        /// A foreign app's own connection, which has timed out but is still read.
+        silent: Option<PeerId>,
     },
     /// Offline, and never yet online: our gateways are being asked for the app.
     Connecting { grace: Option<Instant> },
@@ -57,12 +59,13 @@ pub(crate) struct RelayLimits {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Trigger {
-    /// A register or an introduction has succeeded.
+    /// A register or an introduction has succeeded, or a silent connection has carried something.
     Bind { route: Route },
     /// The connection has ended, or an ACK or a heartbeat has timed out.
     Lose {
         since: Instant,
         grace: Option<Instant>,
+        silent: Option<PeerId>,
     },
     /// We unregister.
     Leave { deadline: Option<Instant> },
@@ -82,9 +85,18 @@ impl State {
             (Leaving { deadline, .. }, Bind { route }) | (Online { route }, Leave { deadline }) => {
                 Some(Leaving { route, deadline })
             }
-            (Online { .. } | Leaving { .. }, Lose { since, grace }) => {
-                Some(Offline { since, grace })
-            }
+            (
+                Online { .. } | Leaving { .. },
+                Lose {
+                    since,
+                    grace,
+                    silent,
+                },
+            ) => Some(Offline {
+                since,
+                grace,
+                silent,
+            }),
             (Connecting { .. } | Offline { .. }, Lose { .. } | Leave { .. })
             | (Leaving { .. }, Leave { .. })
             | (Dropped, _) => None,
@@ -124,6 +136,20 @@ impl State {
     pub(super) fn own_peer(&self) -> Option<PeerId> {
         let direct = self.route().filter(|route| route.gateway.is_none());
         direct.map(|route| route.peer)
+    }
+
+    pub(super) const fn silent_peer(&self) -> Option<PeerId> {
+        let Self::Offline { silent, .. } = self else {
+            return None;
+        };
+        *silent
+    }
+
+    pub(super) const fn take_silent_peer(&mut self) -> Option<PeerId> {
+        let Self::Offline { silent, .. } = self else {
+            return None;
+        };
+        silent.take()
     }
 
     pub(super) fn gateway(&self) -> Option<LinkKey> {
@@ -173,7 +199,7 @@ Dropped     -                 -                 -                 -";
     #[test]
     fn every_state_and_trigger_is_in_the_table() {
         #[expect(clippy::disallowed_methods, reason = "std offers no other epoch")]
-        let (since, grace, deadline) = (Instant::now(), None, None);
+        let (since, grace, deadline, silent) = (Instant::now(), None, None, None);
         let route = Route {
             peer: PeerId::default(),
             gateway: None,
@@ -181,7 +207,11 @@ Dropped     -                 -                 -                 -";
         };
         let triggers = [
             Trigger::Bind { route },
-            Trigger::Lose { since, grace },
+            Trigger::Lose {
+                since,
+                grace,
+                silent,
+            },
             Trigger::Leave { deadline },
             Trigger::Drop,
         ];
@@ -189,7 +219,11 @@ Dropped     -                 -                 -                 -";
             State::Connecting { grace },
             State::Online { route },
             State::Leaving { route, deadline },
-            State::Offline { since, grace },
+            State::Offline {
+                since,
+                grace,
+                silent,
+            },
             State::Dropped,
         ];
         let row =

@@ -17,7 +17,7 @@ pub(super) enum Limit {
 
 impl Limit {
     fn counts(self, link: &Link) -> bool {
-        self == Self::Links || link.own_peer().is_some()
+        self == Self::Links || link.connection().is_some()
     }
 
     const fn option(self) -> &'static str {

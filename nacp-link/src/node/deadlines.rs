@@ -29,6 +29,7 @@ impl Node {
                 Timer::Acks => self.out.acks_due(),
                 Timer::Beats => self.out.beats_due(),
                 Timer::Fabric => self.fabric_due(at),
+                Timer::Pauses => self.review_pauses(),
                 Timer::Delivery => self.check_delivery(),
                 Timer::Node => self.termination_due(),
             }
@@ -70,8 +71,14 @@ impl Node {
                 LastHeartbeat::Postponed => {}
             },
             Due::Introduction => self.introduction_due(key),
-            Due::Sentinel if is_late => link.liveness_mut().postpone(&self.out),
-            Due::Sentinel => link.sentinel_checked(false, &mut self.out),
+            Due::Sentinel => {
+                // The response may wait behind a large message that the app replays.
+                let route = link.peer().and_then(|peer| self.peers.get(peer));
+                match is_late || route.is_some_and(|it| it.is_receiving(self.out.now())) {
+                    true => link.liveness_mut().postpone(&self.out),
+                    false => link.sentinel_checked(false, &mut self.out),
+                }
+            }
             Due::Call => link.call_timed_out(&mut self.out),
             Due::Departure => self.depart(key),
             // Whatever is due has the link looked at.

@@ -7,7 +7,7 @@ use slotmap::SlotMap;
 
 use super::ending::Phase;
 use super::evicted::EvictedLinks;
-use super::gateway::{Fabric, Senders, Watchers};
+use super::gateway::{Fabric, ForeignSenders, Senders, Watchers};
 use super::memory::Memory;
 use super::registration::{Admission, Admitted, Dials};
 use super::routing::{Absences, Gateways, Links, Refusals};
@@ -45,6 +45,7 @@ impl Node {
             evicted: EvictedLinks::default(),
             watchers: Watchers::new(config.memory_limit()),
             senders: Senders::new(config.memory_limit()),
+            foreign: ForeignSenders::new(),
             fabric: fabric.map(Box::new),
             instance: out.begin_instance(),
             config: Arc::new(config),

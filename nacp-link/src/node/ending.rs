@@ -163,7 +163,7 @@ impl Node {
         }
         if self.links.len() <= self.gateways.all().len() {
             for gateway in self.gateways.all().to_vec() {
-                self.leave(gateway, None, flush);
+                self.leave(gateway, None, flush.for_late_start(&self.out));
             }
         }
     }

@@ -1,6 +1,7 @@
-//! The node's role as a gateway (specification, section 9). [`Fabric`], [`Senders`] and [`Watchers`] own its state.
+//! The node's role as a gateway (specification, section 9). [`Fabric`], [`ForeignSenders`], [`Senders`] and [`Watchers`] own its state.
 
 mod fabric;
+mod foreign;
 mod membership;
 mod presence;
 mod relay;
@@ -9,6 +10,7 @@ mod takeover;
 mod watchers;
 
 pub(super) use fabric::Fabric;
+pub(super) use foreign::ForeignSenders;
 pub(super) use presence::is_watched;
 pub(super) use relay::lane_of;
 pub(super) use senders::Senders;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use nacp_proto::{AppId, Close, Native};
 
 use super::Node;
-use crate::Cause;
 use crate::ids::LinkKey;
 use crate::link::Link;
 use crate::peer::Stage;
+use crate::{Cause, PeerId};
 
 impl Node {
     /// Returns an app's link, creating it if there is capacity. `is_connected`: the app has its own connection.
@@ -40,6 +40,7 @@ impl Node {
 
     /// Handles the loss of a link's route.
     pub(super) fn take_offline(&mut self, key: LinkKey, cause: Cause) {
+        self.close_silent(key, cause);
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
@@ -50,6 +51,8 @@ impl Node {
         if !link.go_offline(cause, &mut self.out) {
             return;
         }
+        let silent = link.connection().and_then(|peer| self.peers.get_mut(peer));
+        let is_silent = silent.map(|peer| peer.set_silent(true)).is_some();
         if cause != Cause::Reintroduced {
             // The app may return as another principal.
             self.admitted.withdraw_offers(key);
@@ -57,8 +60,10 @@ impl Node {
         let stage = own.and_then(|peer| Some(self.peers.get(peer)?.stage()));
         let has_unregistered = matches!(stage, Some(Stage::Unregistered { .. }));
         if let Some(peer) = own {
-            // Data in the socket buffer must not be delivered later.
-            self.close_peer(peer, Close::Abort);
+            if !is_silent {
+                // Data in the socket buffer must not be delivered later.
+                self.close_peer(peer, Close::Abort);
+            }
             self.member_left(key);
         }
         if has_unregistered {
@@ -80,12 +85,49 @@ impl Node {
         }
     }
 
+    /// Brings a link online again if its app has sent something on its silent connection (specification, 4.3.5). `from` is `None` for a
+    /// part of a message.
+    #[cold]
+    pub(super) fn end_silence(&mut self, peer: PeerId, from: Option<&AppId>) {
+        let Some(known) = self.peers.get_mut(peer) else {
+            return;
+        };
+        let Some((key, link)) = known
+            .bound()
+            .and_then(|key| Some((key, self.links.get_mut(key)?)))
+        else {
+            return;
+        };
+        // A gateway that has given up on us still forwards, and only a register would mend that.
+        if !from.map_or(!link.session().is_gateway(), |from| from == link.app()) {
+            return;
+        }
+        known.set_silent(false);
+        link.end_silence(&mut self.out);
+        let app = link.app().clone();
+        if self.gateways.contains(key) {
+            self.add_gateway(key);
+        }
+        self.handle_direct(&app, peer);
+        self.release_held(key);
+    }
+
+    /// Closes a link's silent connection, if it has one.
+    pub(super) fn close_silent(&mut self, key: LinkKey, cause: Cause) {
+        let link = self.links.get_mut(key);
+        if let Some(peer) = link.and_then(|link| link.give_up_silent(cause, &mut self.out)) {
+            self.close_peer(peer, Close::Abort);
+        }
+    }
+
     /// Forgets a link, and settles everything that waits for its app.
     pub(super) fn drop_link(&mut self, key: LinkKey, cause: Cause) {
         self.drop_link_and_close(key, cause, Close::Flush);
     }
 
     pub(super) fn drop_link_and_close(&mut self, key: LinkKey, cause: Cause, how: Close) {
+        self.close_silent(key, Cause::Fault);
+        self.discard_held(key);
         let Some(mut link) = self.links.remove(key) else {
             return;
         };

@@ -15,6 +15,9 @@ impl Node {
     /// Reports that more bytes of an incomplete message have arrived, which defers timeouts on both sides.
     pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {
         self.out.set_now(now);
+        if self.peers.get(peer).is_some_and(|known| known.is_silent()) {
+            self.end_silence(peer, None);
+        }
         let Some(known) = self.peers.get_mut(peer) else {
             return;
         };

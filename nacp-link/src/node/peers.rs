@@ -155,6 +155,9 @@ impl Node {
         if let Some(asked) = peer.applicant().and_then(|applicant| applicant.asked) {
             self.admission.take(asked);
         }
+        if self.foreign.has_pauses() {
+            self.review_pauses();
+        }
         Some(peer.enter(Stage::New, None, &mut self.out))
     }
 
@@ -191,6 +194,9 @@ impl Node {
         }
         if has_line {
             self.write(peer);
+        }
+        if self.foreign.has_pauses() {
+            self.review_pauses();
         }
         self.update_touched();
     }

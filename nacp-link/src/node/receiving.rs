@@ -29,6 +29,9 @@ impl Node {
     #[inline]
     pub fn handle_message(&mut self, now: Instant, peer: PeerId, inbound: Inbound) {
         self.out.set_now(now);
+        if self.peers.get(peer).is_some_and(|known| known.is_silent()) {
+            self.end_silence(peer, Some(inbound.decoded.envelope().from));
+        }
         if let Some(known) = self.peers.get_mut(peer) {
             known.completed(|| lane_of(&inbound.decoded, inbound.bytes.len()));
             let bound = known.bound();

@@ -15,7 +15,7 @@ pub(super) use dials::Dials;
 
 use std::time::{Duration, Instant};
 
-use nacp_proto::{LinkId, Native, PeerInfo};
+use nacp_proto::{AppId, LinkId, Native, PeerInfo};
 
 use super::Node;
 use crate::consumer::Consumer;
@@ -23,7 +23,7 @@ use crate::ids::LinkKey;
 use crate::link::{RoundTrip, Route};
 use crate::peer::Stage;
 use crate::relay_window::RelayWindow;
-use crate::{PeerId, Role, Terms, Transmit, User};
+use crate::{Cause, PeerId, Role, Terms, Transmit, User};
 
 impl Node {
     /// Returns our register information. Extensions are omitted for an unnamed target.
@@ -68,6 +68,7 @@ impl Node {
         let round_trip = registered_at.map_or(RoundTrip::Timing(now), |at| {
             RoundTrip::Measured(now.saturating_duration_since(at))
         });
+        self.close_silent(key, Cause::Registered);
         self.apply_terms(key, terms);
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
@@ -119,12 +120,17 @@ impl Node {
         if is_visit {
             return;
         }
-        self.refusals.remove(&app);
-        self.absences.remove(&app);
         self.confirm_login(key);
-        self.finish_dial(&app, peer);
         self.choose_gateway(key);
-        self.member_changed(&app, true);
-        self.announce(&app);
+        self.handle_direct(&app, peer);
+    }
+
+    /// Ends what has waited for an app, which is now online on its own connection.
+    pub(super) fn handle_direct(&mut self, app: &AppId, peer: PeerId) {
+        self.refusals.remove(app);
+        self.absences.remove(app);
+        self.finish_dial(app, peer);
+        self.member_changed(app, true);
+        self.announce(app);
     }
 }

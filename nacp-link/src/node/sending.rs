@@ -8,6 +8,7 @@ use super::Node;
 use crate::ids::LinkKey;
 use crate::link::{Link, SegmentLimits, signal_body, subscribe_body};
 use crate::out::Out;
+use crate::record::Repeat;
 use crate::report::Reason;
 use crate::rights::BUILT_IN;
 use crate::{
@@ -100,7 +101,7 @@ impl Node {
     /// be handled, and its response is discarded.
     ///
     /// Once transmitted, it is replayed only to the session that may have received it (specification, 11.3). At any other it settles as
-    /// [`Undelivered::SessionLost`], with its queued signals, and may have run. The exceptions are a request with a key, one that is
+    /// [`Undelivered::SessionLost`], with its queued signals, and may have run. The exceptions are a request with a key to a native app, one that is
     /// [idempotent](Self::set_idempotent), and every request under [`Strict`](crate::OverflowPolicy::Strict).
     ///
     /// # Errors
@@ -173,14 +174,18 @@ impl Node {
     /// [`Strict`](crate::OverflowPolicy::Strict). Unknown ids are ignored.
     pub fn set_at_most_once(&mut self, to: &AppId, id: &MessageId) {
         if let Some((_, link)) = self.links.find_mut(to) {
-            link.set_at_most_once(id, true);
+            link.set_repeat(id, Repeat::Never);
         }
     }
 
     /// Lets a request be replayed to a restarted app or another replica, where it may run a second time. Unknown ids are ignored.
     pub fn set_idempotent(&mut self, to: &AppId, id: &MessageId) {
-        if let Some((_, link)) = self.links.find_mut(to) {
-            link.set_at_most_once(id, false);
+        if let Some((key, link)) = self.links.find_mut(to) {
+            link.set_repeat(id, Repeat::Always);
+            if link.session().is_foreign() {
+                // It may have been held back as one that must not run twice.
+                self.out.touch(key);
+            }
         }
     }
 
@@ -402,7 +407,7 @@ impl Node {
         let link = link.ok_or(Undelivered::Discarded)?;
         let subscribe = &subscription.subscribe;
         let sent = link.notify(subscribe, hit_sub_name, payload, token, &mut self.out);
-        if self.config.is_strict() || link.has_many_batches() {
+        if self.config.is_strict() || link.has_many_events() {
             // Waiting for `poll_transmit` would let a burst overflow the backlog of a healthy link.
             self.update_touched();
         }

@@ -133,3 +133,32 @@ fn a_gateway_lists_an_app_that_has_not_confirmed_its_relayed_events() {
         assert_eq!(left(&mut world), (apps, 0));
     }
 }
+
+#[test]
+fn the_last_events_before_an_outage_stay_unconfirmed_until_another_shows_the_gap() {
+    for (idle, later, apps) in [(0, 0, 1), (80, 0, 1), (81, 0, 0), (0, 1, 0)] {
+        let (mut world, hand) = subscribed(quiet("a"));
+        emit(&mut world, 3);
+        world.advance(secs(idle));
+        hand.hang_up(&mut world);
+        world.run();
+        let hand = world.native(0, "b");
+        hand.ack_all(&mut world, true);
+        emit(&mut world, later);
+        terminate_beside_talk(&mut world, &hand, 0);
+        assert_eq!(left(&mut world).0.len(), apps, "{idle} s, {later} events");
+    }
+}
+
+#[test]
+fn a_gateway_gets_its_unregister_even_if_an_app_behind_it_has_used_up_the_timeout() {
+    let mut world = World::with([quiet("g").is_gateway(true), quiet("a"), quiet("b")]);
+    let [own, other] = [1, 2].map(|site| world.link(site, 0));
+    world.request(1, "b", "r1");
+    world.run();
+    world.swallow(other);
+    world.set_delay(own, ms(100));
+    world.terminate(1);
+    world.advance(secs(12));
+    assert_eq!(world.state(0, "a"), None);
+}

@@ -1,7 +1,7 @@
 //! Foreign peers, which lack the protocol extensions (specification, section 11).
 
-use nacp_link::{Event, LinkState, Token};
-use nacp_proto::{Body, MessageId, Response};
+use nacp_link::{Event, LinkState, Request, Token};
+use nacp_proto::{Body, Headers, MessageId, RequestKind, Response};
 use nacp_test_support::link::{Hand, World, app, payload, quiet, secs};
 
 use crate::streams::ask;
@@ -227,4 +227,127 @@ fn a_foreign_app_that_is_back_gets_only_the_progress_that_has_not_gone_out() {
         let reports: Vec<_> = heard.filter(|line| line.starts_with("notify")).collect();
         assert_eq!(reports, expected);
     }
+}
+
+#[test]
+fn a_burst_of_events_for_a_reader_that_keeps_up_loses_none() {
+    let (mut world, hand, _) = start();
+    hand.subscribe(&mut world, "tick");
+    world.run();
+    let (now, (subscription, name)) = (world.now(), world.sites[0].listeners[0].clone());
+    for _ in 0..5_000 {
+        let sent = world
+            .node(0)
+            .notify(now, &subscription, &name, &payload("e"), None);
+        assert_eq!(sent, Ok(()));
+    }
+    world.run();
+    assert_eq!(count(&world, &hand, "notify e"), 5_000);
+}
+
+fn count(world: &World, hand: &Hand, line: &str) -> usize {
+    hand.heard(world).iter().filter(|it| **it == line).count()
+}
+
+#[test]
+fn only_what_must_not_run_twice_is_capped_at_32_unacknowledged_messages() {
+    type Send = fn(&mut World, &Hand);
+    let keyed: Send = |world, _| _ = world.call(0, keyed_request());
+    let answer: Send = |world, hand| _ = hand.subscribe(world, "y");
+    let cases: [(Send, _, _); 5] = [
+        (|world, _| _ = world.request(0, "a", "r"), "request r", 32),
+        (keyed, "request r", 32),
+        (|world, _| _ = world.signal(0, "a", "m"), "signal m", 32),
+        (
+            |world, _| _ = world.request_idempotent(0, "a", "r"),
+            "request r",
+            512,
+        ),
+        (answer, "answer subscribe y", 512),
+    ];
+    for (send, line, expected) in cases {
+        let (mut world, hand, _) = start();
+        hand.ack_all(&mut world, false);
+        (0..600).for_each(|_| send(&mut world, &hand));
+        world.run();
+        assert_eq!(count(&world, &hand, line), expected, "{line}");
+    }
+}
+
+fn keyed_request() -> Request {
+    Request {
+        to: app("a"),
+        kind: RequestKind::Event,
+        target: "job".into(),
+        payload: payload("r"),
+        limit: None,
+        key: Some("k".into()),
+        headers: Headers::default(),
+    }
+}
+
+#[test]
+fn a_key_does_not_let_a_request_that_a_foreign_app_may_have_run_reach_its_successor() {
+    let (mut world, hand, _) = start();
+    hand.ack_all(&mut world, false);
+    let call = world.call(0, keyed_request());
+    world.run();
+    hand.hang_up(&mut world);
+    world.run();
+    let native = world.native(0, "a");
+    assert_eq!(count(&world, &native, "request r"), 0);
+    assert_eq!(world.outcome(0, call), "session-lost");
+}
+
+#[test]
+fn four_of_its_unacknowledged_responses_count_as_one_request() {
+    let mut world = World::with([quiet("b").max_requests(10)]);
+    let hand = world.foreign(0, "a");
+    for number in 0..41 {
+        let label = format!("q{number}");
+        ask(&mut world, &hand, &label);
+        if world.sites[0].running.contains_key(&label) {
+            world.answer(0, &label);
+        }
+    }
+    world.run();
+    assert_eq!(world.handled(0).len(), 40);
+    assert_eq!(
+        hand.heard(&world).last(),
+        Some(&"answer q40: processor-rejected")
+    );
+}
+
+#[test]
+fn a_pattern_that_would_freeze_it_is_refused_and_never_sent() {
+    let lines = include_str!("../../../nacp-proto/tests/vectors/feedback-patterns.txt").lines();
+    for line in lines.filter(|it| !it.starts_with('#')) {
+        let (verdict, pattern) = line.split_once(' ').unwrap();
+        let (mut world, hand, _) = start();
+        let mark = world.mark();
+        let (token, _) = world.subscribe(0, "a", pattern);
+        world.run();
+        let expected = match verdict {
+            "refused" => ("not ok: not-exposed", 0),
+            _ => ("pending", 1),
+        };
+        let outcome = world.outcome(0, token);
+        assert_eq!(
+            (&*outcome, hand.heard_since(&world, mark).len()),
+            expected,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn such_a_pattern_is_refused_once_the_app_turns_out_to_be_foreign() {
+    let mut world = World::with([quiet("b")]);
+    let native = world.native(0, "a");
+    native.hang_up(&mut world);
+    world.run();
+    let (token, _) = world.subscribe(0, "a", "*:*:*");
+    let hand = world.foreign(0, "a");
+    assert_eq!(world.outcome(0, token), "not ok: not-exposed");
+    assert_eq!(count(&world, &hand, "subscribe *:*:*"), 0);
 }

@@ -176,3 +176,26 @@ fn a_gateway_relays_nothing_of_a_session_to_the_next_holder_of_the_id() {
     );
     assert_eq!(signals(&world, &second), 1);
 }
+
+#[test]
+fn a_web_page_behind_a_gateway_is_an_outsider_with_and_without_a_policy() {
+    for admittance in [Admittance::All, Admittance::Ask] {
+        for is_page in [false, true] {
+            let gateway = quiet("g").is_gateway(true).admittance(Admittance::Ask);
+            let mut world = World::with([quiet("s").admittance(admittance), gateway, quiet("c")]);
+            world.sites[SERVER].verdict = Some(Verdict::Admit);
+            world.sites[GATEWAY].verdict = Some(Verdict::Admit);
+            world.link(SERVER, GATEWAY);
+            let (wire, _) = world.dial(CLIENT, GATEWAY);
+            if is_page {
+                let peer = world.wires[wire].peer(nacp_test_support::link::ACCEPTOR);
+                world.node(GATEWAY).set_page(peer);
+            }
+            world.run();
+            world.signal(CLIENT, "s", "hello");
+            world.advance(secs(1));
+            let node = &world.sites[SERVER].node;
+            assert_eq!(node.is_outsider(node.user_of(&app("c")).unwrap()), is_page);
+        }
+    }
+}

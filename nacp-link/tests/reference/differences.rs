@@ -2,8 +2,7 @@
 //!
 //! `-` is what the recorded app sent and the node does not, `+` what the node sends beyond it.
 
-const REFUSAL_ACK: &str =
-    "4.2: a refusal is an ACK and a response; the ACK heals the reference's own dialler";
+const REFUSAL_ACK: &str = "4.2: a refusal is an ACK and a response";
 const TAKEOVER: &str =
     "4.2: a register for an app that is online is held and the old peer asked for a sign of life";
 const PROBED_AWAY: &str =
@@ -22,6 +21,8 @@ const INTRODUCED: &str = "9: messages go out behind the answer to our introducti
 const ABSENT: &str =
     "9: an app behind a gateway that does not answer our introduction gets no message";
 const NO_ROUTE: &str = "9: a request to an app that nobody knows is answered in its name";
+const HELD: &str = "9.1.7: a foreign app's message waits for an app that is offline";
+const SILENT: &str = "4.3.5: a message on a silent connection brings its link online";
 const WINDOW: &str = "5: no more than `queue_max_count` are out from the first un-ACKed one";
 const ALONE: &str =
     "4.4: what the dialler had never ACKed goes out alone, and its peer does not know it any more";
@@ -139,6 +140,11 @@ pub(crate) const DIFFERENCES: &[(&str, &str)] = &[
     ("f2-gateway-absent A: A-G 1 - request x", ABSENT),
     ("f2-gateway-absent A: A-G 1 - signal abort", ABSENT),
     ("f2-gateway-absent A: A-G 1 - request hi", ABSENT),
+    ("f2-gateway-absent G: B-G 2 + request hi", HELD),
+    (
+        "g4-ack-timeout cli: cli-fake 1 + ack of request late",
+        SILENT,
+    ),
     (
         "g7-queue-caps cli: cli-srv 2 out of order: request hi",
         WINDOW,

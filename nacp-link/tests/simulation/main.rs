@@ -22,6 +22,7 @@ mod checks;
 mod crossing;
 mod enumeration;
 mod flush;
+mod foreign;
 mod lingering;
 mod neighbour;
 mod pauses;

@@ -130,6 +130,8 @@ struct Reader<'de> {
     likely_field: &'static str,
     /// Whether a struct may not ignore a field that it does not list.
     is_strict: bool,
+    /// Whether the entries of maps whose value is `undefined` are left out.
+    skips_undefined: bool,
     /// In a strict reader, the latest key if it belongs to a struct, with the fields of that.
     struct_key: Option<(Scanner<'de>, Fields)>,
     adaptations: Option<&'de Adaptations>,
@@ -148,6 +150,7 @@ impl<'de> Reader<'de> {
             key_at: 0,
             likely_field: "",
             is_strict: false,
+            skips_undefined: false,
             struct_key: None,
             adaptations: None,
             failed_at: Position { at: 0, depth: 0 },

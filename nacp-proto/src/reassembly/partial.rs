@@ -3,6 +3,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 
+use super::abridged::Abridged;
 use super::spare::Spare;
 
 /// A message of which not all frames have come.
@@ -14,6 +15,8 @@ use super::spare::Spare;
 pub(super) struct Partial {
     total_size: u32,
     prefix: BytesMut,
+    /// If the message is abridged, how many bytes are missing from the middle of `prefix`.
+    discarded: Option<usize>,
     /// How much of the memory of `prefix` an earlier message has used, in bytes.
     used_before: usize,
     early: BytesMut,
@@ -50,6 +53,7 @@ impl Partial {
         Self {
             total_size,
             prefix,
+            discarded: None,
             used_before,
             early: BytesMut::new(),
             spans: BTreeMap::new(),
@@ -68,12 +72,26 @@ impl Partial {
         self.prefix.len().max(self.used_before) + self.early.len() + self.spans.len() * SPAN_COST
     }
 
+    pub(super) fn discarded(&self) -> usize {
+        self.discarded.unwrap_or(0)
+    }
+
+    /// Keeps only both ends of what has come in order.
+    pub(super) fn abridge(&mut self) {
+        *self.discarded.get_or_insert(0) += Abridged::shorten(&mut self.prefix);
+    }
+
+    /// The offset up to which every byte has come.
+    fn end(&self) -> usize {
+        self.prefix.len() + self.discarded()
+    }
+
     /// The first byte from `offset` on that has come already, if the `len` bytes there have one.
     pub(super) fn overlap(&self, offset: u32, len: u32) -> Option<u32> {
         if len == 0 {
             return None;
         }
-        if (offset as usize) < self.prefix.len() {
+        if (offset as usize) < self.end() {
             return Some(offset);
         }
         let last = offset + (len - 1);
@@ -105,9 +123,9 @@ impl Partial {
         buffer
     }
 
-    fn continues(&self, offset: u32) -> bool {
+    pub(super) fn continues(&self, offset: u32) -> bool {
         // While a body comes in, `offset` stays and `prefix` grows past it.
-        offset as usize <= self.prefix.len()
+        offset as usize <= self.end()
     }
 
     /// Takes note that the `len` bytes from `offset` on are complete in their buffer.
@@ -137,10 +155,9 @@ impl Partial {
 
     fn take_in_spans(&mut self) {
         if self.received == self.total_size {
-            self.prefix
-                .reserve(self.total_size as usize - self.prefix.len());
+            self.prefix.reserve(self.total_size as usize - self.end());
         }
-        while let Some(Span { at, len }) = self.spans.remove(&(self.prefix.len() as u32)) {
+        while let Some(Span { at, len }) = self.spans.remove(&(self.end() as u32)) {
             let (at, len) = (at as usize, len as usize);
             self.prefix.extend_from_slice(&self.early[at..at + len]);
         }
@@ -150,10 +167,13 @@ impl Partial {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.prefix.len() == self.total_size as usize
+        self.end() == self.total_size as usize
     }
 
     pub(super) fn into_bytes(self) -> Bytes {
-        self.prefix.freeze()
+        match self.discarded {
+            Some(_) => Abridged::encode(&self.prefix),
+            None => self.prefix.freeze(),
+        }
     }
 }

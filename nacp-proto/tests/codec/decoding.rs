@@ -443,6 +443,9 @@ fn a_known_type_with_a_bad_meta_is_malformed_and_keeps_its_envelope() {
                 envelope: envelope(&whole),
                 message_type,
                 bad_target_sub_name: false,
+                parent_id: None,
+                kind: None,
+                excess: None,
             };
             assert_eq!(decode(bytes), Ok(Decoded::Malformed(malformed)));
         }

@@ -3,12 +3,18 @@
 use std::thread;
 
 use ciborium::Value;
-use nacp_proto::{Body, DecodeError, Message, Payload, PayloadError, Register, ScanError};
+use nacp_proto::{
+    Body, DecodeError, Decoded, Excess, Message, Payload, PayloadError, Register, ScanError,
+};
 
 use crate::support::{carrying, decode, good, message, register};
 
 fn nested(level: &[u8], levels: usize) -> Vec<u8> {
     [level.repeat(levels), vec![0xf6]].concat()
+}
+
+fn is_too_deep(payload: &[u8]) -> bool {
+    matches!(decode(carrying(payload)), Ok(Decoded::Malformed(it)) if it.excess == Some(Excess::Depth))
 }
 
 #[test]
@@ -35,7 +41,12 @@ fn t_01_a_declared_length_without_its_bytes_is_decode_failed() {
 
 #[test]
 fn t_01_nesting_of_100_000_levels_is_refused_with_one_error() {
-    for level in [&[0x81][..], &[0xc1], &[0xa1, 0x01], &[0x9f], &[0xbf, 0x01]] {
+    for level in [&[0x81][..], &[0xc1], &[0xa1, 0x01]] {
+        assert!(is_too_deep(&nested(level, 100_000)));
+        let error = decode(nested(level, 100_000)).unwrap_err();
+        assert_eq!(error.reason(), "decode-failed");
+    }
+    for level in [&[0x9f][..], &[0xbf, 0x01]] {
         let error = decode(carrying(&nested(level, 100_000))).unwrap_err();
         assert!(
             matches!(error, DecodeError::NotWellFormed(ScanError::TooDeep { .. })),
@@ -54,11 +65,7 @@ fn a_message_nests_up_to_128_levels_itself_included() {
             good(&carrying(&deepest)).body.payload().unwrap().as_cbor(),
             deepest
         );
-        let error = decode(carrying(&nested(level, 128))).unwrap_err();
-        assert!(matches!(
-            error,
-            DecodeError::NotWellFormed(ScanError::TooDeep { .. })
-        ));
+        assert!(is_too_deep(&nested(level, 128)));
     }
 }
 

@@ -7,6 +7,7 @@
 mod compact;
 mod decoding;
 mod encoding;
+mod foreign;
 mod forms;
 mod limits;
 mod names;

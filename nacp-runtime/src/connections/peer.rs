@@ -51,7 +51,8 @@ struct Commands {
 pub(crate) enum Command {
     /// The peer may now send larger messages, which are charged to its account. A foreign one needs immediate TCP ACKs.
     Registered {
-        native: bool,
+        /// For a foreign peer, the size above which its messages are skipped.
+        foreign_limit: Option<u64>,
         account: Option<Account>,
     },
     Pause,

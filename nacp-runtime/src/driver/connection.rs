@@ -156,12 +156,13 @@ impl Reader {
                 biased;
                 command = poll_fn(|cx| self.io.poll_command(cx)) => {
                     match command {
-                        Command::Registered { native, account } => {
+                        Command::Registered { foreign_limit, account } => {
                             receiver.registered();
                             if let Some(account) = account {
                                 receiver.charge_to(&account);
                             }
-                            if !native {
+                            if let Some(bytes) = foreign_limit {
+                                receiver.skip_messages_above(bytes);
                                 receiver.enable_quickack();
                             }
                         }

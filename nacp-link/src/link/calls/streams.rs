@@ -62,15 +62,6 @@ impl Streams {
         Some(stream)
     }
 
-    /// Removes a stream if its pattern matches the predicate.
-    pub(crate) fn remove_if(
-        &mut self,
-        id: &MessageId,
-        is_meant: fn(&str) -> bool,
-    ) -> Option<Stream> {
-        is_meant(&self.by_id.get(id)?.pattern).then(|| self.remove(id))?
-    }
-
     pub(super) fn handle_response(&mut self, cx: &Context, response: &Response, out: &mut Out) {
         let id = &response.parent_id;
         if let Outcome::NotOk { why } = &response.outcome {
@@ -124,7 +115,16 @@ impl Streams {
 
     /// Returns those that have a reader, oldest first.
     pub(crate) fn confirmed(&self) -> Vec<MessageId> {
-        let mut open = Vec::from_iter(self.by_id.iter().filter(|(_, stream)| stream.is_confirmed));
+        self.select(|stream| stream.is_confirmed)
+    }
+
+    /// Returns those whose pattern is meant, oldest first.
+    pub(crate) fn with_pattern(&self, is_meant: fn(&str) -> bool) -> Vec<MessageId> {
+        self.select(|stream| is_meant(&stream.pattern))
+    }
+
+    fn select(&self, is_meant: impl Fn(&Stream) -> bool) -> Vec<MessageId> {
+        let mut open = Vec::from_iter(self.by_id.iter().filter(|(_, stream)| is_meant(stream)));
         open.sort_unstable_by_key(|(_, stream)| stream.number);
         open.into_iter().map(|(id, _)| id.clone()).collect()
     }

@@ -12,7 +12,7 @@ use crate::out::Out;
 use crate::peer::{Peer, is_within};
 
 /// An app that talks, but does not acknowledge the oldest message, goes offline after so many ACK timeouts.
-const MAX_TIMEOUTS: u32 = 12;
+pub(super) const MAX_TIMEOUTS: u32 = 12;
 
 /// A queue probe whose ACK takes this much longer than a round trip waits in a queue.
 const QUEUED: Duration = Duration::from_secs(1);

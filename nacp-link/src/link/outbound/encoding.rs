@@ -9,7 +9,7 @@ use super::Outbound;
 use crate::link::context::Context;
 use crate::out::{self, Out};
 use crate::peer::MAX_JOINED_ACKS;
-use crate::record::Record;
+use crate::record::{Record, Repeat};
 use crate::report::Reason;
 use crate::sharing::MIN_SHARED;
 use crate::{Request, Token, Undelivered};
@@ -129,7 +129,7 @@ impl Outbound {
             epoch: cx.session.epoch(),
             submitted_at: None,
             is_cancelled: false,
-            is_at_most_once: false,
+            repeat: Repeat::Always,
             repeats_notice: false,
         })
     }

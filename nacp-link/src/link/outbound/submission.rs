@@ -11,6 +11,7 @@ use crate::OverflowPolicy;
 use crate::link::context::Context;
 use crate::out::Out;
 use crate::peer::{Peer, Submitter};
+use crate::record::{Record, Repeat};
 
 /// The most records from the oldest unacknowledged one on. It leaves a quarter of the app's deduplication window of 4096 ids to
 /// the control lane.
@@ -22,6 +23,9 @@ const RELAYED_SPAN: usize = 1024;
 /// The span towards a foreign app. The reference implementation remembers `queueMaxCount` ids, 1024 by default, for all its peers
 /// together.
 const FOREIGN_SPAN: usize = 32;
+
+/// The same for a record that may be handled twice. It must not push the id of an earlier one out of that window.
+const FOREIGN_IDEMPOTENT_SPAN: usize = 512;
 
 /// Behind a gateway, each so many unacknowledged bytes get one ACK timeout, because other apps share the route.
 const RELAYED_STEP: u64 = 1 << 20;
@@ -80,7 +84,7 @@ impl Outbound {
                 warn_too_large(cx, encoded.len());
                 return Err(place);
             }
-            if !self.may_submit(cx, next.record.rank, bytes, next.span) {
+            if !self.may_submit(cx, next.record, bytes, next.span) {
                 return Ok(Submission::Done);
             }
             if !self.has_room_at(cx, peer, bytes) {
@@ -123,18 +127,18 @@ impl Outbound {
 
     /// Returns whether ack-pending, the app's deduplication window and its gateway have room for one more record.
     #[inline]
-    fn may_submit(&self, cx: &Context, rank: Rank, bytes: u64, span: Load) -> bool {
+    fn may_submit(&self, cx: &Context, record: &Record, bytes: u64, span: Load) -> bool {
         let (in_flight, pending) = (self.outbox.in_flight(), self.outbox.ack_pending());
         if self.poison.is_isolating() {
             return in_flight.count + pending.count == 0;
         }
         let unacknowledged = in_flight.bytes.saturating_add(pending.bytes);
-        let fits_gateway = rank == Rank::Droppable
+        let fits_gateway = record.rank == Rank::Droppable
             || unacknowledged == 0
             || unacknowledged.saturating_add(bytes) <= cx.route_window();
         let fits_window = match cx.config.overflow {
             OverflowPolicy::Strict => true,
-            _ if cx.session.is_foreign() && span.count > FOREIGN_SPAN => false,
+            _ if cx.session.is_foreign() && span.count > foreign_span(record) => false,
             // Evicted records do not shorten the span, and its ACKs may never come.
             OverflowPolicy::Evict => span.count <= MAX_SPAN,
             OverflowPolicy::EvictOffline | OverflowPolicy::Wait => {
@@ -159,6 +163,10 @@ impl Outbound {
             return;
         };
         let is_replay = record.submitted_at.replace(out.now()).is_some();
+        if record.repeat == Repeat::UnderKey && cx.session.is_foreign() {
+            // A foreign app ignores keys.
+            record.repeat = Repeat::Never;
+        }
         self.confirmation.handle_submitted(record, out.now());
         out.totals.sent(Some(record.message_type));
         if record.message_type == MessageType::Unregister && cx.state.own_peer().is_some() {
@@ -249,5 +257,13 @@ impl Outbound {
         self.waiting_signals.clear();
         self.pauses.clear();
         self.connection = self.connection.wrapping_add(1);
+    }
+}
+
+/// A notify has no id to remember.
+fn foreign_span(record: &Record) -> usize {
+    match record.is_idempotent() || record.message_type == MessageType::Notify {
+        true => FOREIGN_IDEMPOTENT_SPAN,
+        false => FOREIGN_SPAN,
     }
 }

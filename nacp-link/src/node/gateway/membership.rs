@@ -212,6 +212,7 @@ impl Node {
                 None => self.decide_claims(&app),
             }
             if self.here(&app).is_none() {
+                self.carry_held(&app);
                 self.announce(&app);
             }
             self.out.tell(Event::Elsewhere(app));

@@ -1,4 +1,5 @@
-//! Relays messages between apps without acknowledging or retaining them, so reliability stays end to end.
+//! Relays messages between apps without acknowledging or retaining them, so reliability stays end to end. The exception is a
+//! [foreign](super::foreign) sender, which replays nothing.
 
 use super::fabric::Place;
 use super::presence::promise;
@@ -6,7 +7,9 @@ use crate::link::HEARTBEAT;
 use crate::node::*;
 use crate::out::is_aside;
 use crate::report::{MessageReport, Reason};
-use nacp_proto::{Body, Decoded, EnvelopeRef, Lane, Message, MessageType, Response};
+use nacp_proto::{
+    Body, Decoded, EnvelopeRef, Excess, Lane, Message, MessageType, Payload, Response,
+};
 
 /// A larger message overtakes nothing at a gateway. An ACK for 256 messages is smaller.
 const MAX_CONTROL_BYTES: usize = 16 << 10;
@@ -22,9 +25,13 @@ impl Node {
         if !self.config.is_gateway || message_type == Some(MessageType::Register) {
             return self.drop_relayed(Some(peer), &decoded);
         }
-        let link = self.links.of(decoded.envelope().to);
-        let is_known = link.is_some();
-        let is_here = link.and_then(Link::own_peer).is_some();
+        if matches!(&decoded, Decoded::Malformed(it) if it.excess == Some(Excess::Size)) {
+            // Only its ends have been kept.
+            return self.fail_relayed(source, &decoded, Reason::TooLarge);
+        }
+        let link = self.links.find(decoded.envelope().to);
+        let known = link.map(|(key, _)| key);
+        let is_here = link.and_then(|(_, link)| link.own_peer()).is_some();
         let is_watching = is_introduction(&decoded) && self.watch(peer, decoded.envelope().to);
         if is_here {
             return self.forward(Some(peer), source, Inbound { bytes, decoded });
@@ -34,15 +41,22 @@ impl Node {
             self.carry(gateway, bytes.into());
             return self.relayed(None, &decoded);
         }
+        // An unregister must not wait for an unreachable app.
+        let is_farewell = matches!(decoded.body(), Some(Body::Unregister));
+        if !is_farewell && self.is_unreplayed(source, &decoded, bytes.len()) {
+            return match known {
+                Some(to) => self.hold(source, to, Inbound { bytes, decoded }),
+                None => self.fail_relayed(source, &decoded, Reason::NoRoute),
+            };
+        }
         self.drop_relayed(Some(peer), &decoded);
         let to = decoded.envelope().to;
         // A new gateway of a fabric must be asked again, since no notice says that an app is unknown.
         let is_sure = (self.fabric.as_ref()).is_none_or(|it| !it.is_new(self.out.now()));
         let is_watched = is_watching && is_sure && self.watchers.promise(self.out.now(), to);
-        // An unregister must not wait for an unreachable app.
-        let is_farewell = matches!(decoded.body(), Some(Body::Unregister));
-        if is_farewell || (!is_known && place == Place::Unknown) {
-            self.answer_no_route(peer, &decoded, is_watched);
+        if is_farewell || (known.is_none() && place == Place::Unknown) {
+            let payload = is_watched.then(promise);
+            self.refuse_relayed(peer, &decoded, Reason::NoRoute, payload);
         } else if is_watched {
             let notice = self.presence_of(to);
             self.send_presence(peer, to, notice);
@@ -53,20 +67,23 @@ impl Node {
     pub(crate) fn forward(&mut self, from: Option<PeerId>, source: LinkKey, inbound: Inbound) {
         let Inbound { bytes, decoded } = inbound;
         let link = self.links.of(decoded.envelope().to);
-        let link = link.filter(|link| bytes.len() as u64 <= link.max_message_bytes());
+        let is_too_large = link.is_some_and(|link| bytes.len() as u64 > link.max_message_bytes());
         let route = link
+            .filter(|_| !is_too_large)
             .and_then(|link| link.own_peer())
             .filter(|route| Some(*route) != from);
         let route = route.filter(|route| self.has_memory_to_relay(source, *route, &decoded));
-        let share = match decoded.message_type() {
-            Some(MessageType::Notify) => self.config.relay_max_bytes / 2,
-            _ => self.config.relay_max_bytes,
-        };
-        let lane = lane_of(&decoded, bytes.len());
+        let (lane, share) = (lane_of(&decoded, bytes.len()), self.share_of(&decoded));
+        let is_unreplayed = self.is_unreplayed(source, &decoded, bytes.len());
+        let pushes_back = is_unreplayed && decoded.message_type() != Some(MessageType::Notify);
         let peer = route.and_then(|route| self.peers.get(route));
-        let peer = peer.filter(|peer| peer.may_relay(lane, source, share));
+        let peer = peer.filter(|peer| pushes_back || peer.may_relay(lane, source, share));
         let Some(route) = peer.map(|peer| peer.id()) else {
-            return self.drop_relayed(from, &decoded);
+            return match (is_unreplayed, is_too_large) {
+                (true, true) => self.fail_relayed(source, &decoded, Reason::TooLarge),
+                (true, false) => self.fail_relayed(source, &decoded, Reason::LimitReached),
+                (false, _) => self.drop_relayed(from, &decoded),
+            };
         };
         let naming = match lane {
             Lane::Control => Ok(None),
@@ -87,10 +104,21 @@ impl Node {
         if establishes_route(&decoded) {
             self.watch(route, sender);
         }
+        if pushes_back {
+            self.push_back(source, route);
+        }
         self.relayed(Some(route), &decoded);
     }
 
-    fn relayed(&mut self, route: Option<PeerId>, decoded: &Decoded) {
+    /// Returns how many of a sender's bytes may wait ahead of this message.
+    pub(super) fn share_of(&self, decoded: &Decoded) -> u64 {
+        match decoded.message_type() {
+            Some(MessageType::Notify) => self.config.relay_max_bytes / 2,
+            _ => self.config.relay_max_bytes,
+        }
+    }
+
+    pub(super) fn relayed(&mut self, route: Option<PeerId>, decoded: &Decoded) {
         self.out.totals.sent(None);
         let (kind, reason) = (MessageReport::GatewaySuccess, Reason::Forwarded);
         self.out.report_message(kind, route, reason, decoded);
@@ -101,21 +129,27 @@ impl Node {
         self.out.report_message(kind, peer, reason, decoded);
     }
 
-    /// Responds `no-route` on behalf of an unknown destination.
-    fn answer_no_route(&mut self, peer: PeerId, decoded: &Decoded, is_watched: bool) {
-        let kind = match decoded.body() {
-            Some(Body::Request { kind, .. }) => Some(*kind),
-            Some(Body::Subscribe { .. } | Body::Unregister) => None,
-            Some(_) | None => return,
+    /// Responds on behalf of a destination that the message does not reach, if its sender awaits a response.
+    pub(super) fn refuse_relayed(
+        &mut self,
+        peer: PeerId,
+        decoded: &Decoded,
+        why: Reason,
+        payload: Option<Payload>,
+    ) {
+        let kind = match (decoded, decoded.body()) {
+            (Decoded::Malformed(it), _) if it.message_type == MessageType::Request => it.kind,
+            (_, Some(Body::Request { kind, .. })) => Some(*kind),
+            (_, Some(Body::Subscribe { .. } | Body::Unregister)) => None,
+            _ => return,
         };
         let EnvelopeRef { id, from, to, .. } = decoded.envelope();
-        let mut response = Response {
+        let refusal = Response::not_ok(id.clone(), why.as_str());
+        let response = Response {
             kind,
-            ..Response::not_ok(id.clone(), Reason::NoRoute.as_str())
+            payload: payload.unwrap_or(refusal.payload),
+            ..refusal
         };
-        if is_watched {
-            response.payload = promise();
-        }
         let id = self.out.id();
         let message = self
             .out

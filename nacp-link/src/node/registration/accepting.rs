@@ -395,6 +395,7 @@ impl Node {
             let response = Response::ok(id, info.to_payload());
             known.send_control(app, Body::Response(response), &mut self.out);
         }
+        self.release_held(key);
         self.handle_kept(peer);
     }
 

@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::peer::{Ack, Stage};
 use crate::relay_window::RelayWindow;
 use crate::report::Reason;
-use crate::{DialError, DialId, PeerId, Settlement, Token};
+use crate::{Cause, DialError, DialId, PeerId, Settlement, Token};
 
 /// # Dialling
 impl Node {
@@ -135,12 +135,7 @@ impl Node {
         match &response.outcome {
             Outcome::Ok => self.register_accepted(peer, id, &target, &response.payload),
             Outcome::NotOk { why } if why.as_deref() == Some(Reason::AppIdInUse.as_str()) => {
-                // Where dials are costly, the driver's backoff must set their pace.
-                if dial.was_refused() && !self.config.longest_backoff.is_zero() {
-                    return self.fail_dial(id, Reason::AppIdInUse.into());
-                }
-                dial.back_off(&mut self.out);
-                self.close_peer(peer, Close::Flush);
+                self.handle_id_in_use(peer, id, &target);
             }
             Outcome::NotOk { why } => {
                 let malformed = Reason::Malformed.into();
@@ -148,6 +143,25 @@ impl Node {
                 self.fail_dial(id, why.unwrap_or(malformed));
             }
         }
+    }
+
+    fn handle_id_in_use(&mut self, peer: PeerId, id: DialId, app: &AppId) {
+        let was_refused = self
+            .dials
+            .get_mut(id)
+            .is_some_and(|dial| dial.was_refused());
+        if let Some(key) = self.links.key(app).filter(|_| was_refused) {
+            // The app has been running for a while, so a connection that is still silent is dead. A reset may tell it so.
+            self.close_silent(key, Cause::Fault);
+        }
+        // Where dials are costly, the driver's backoff must set their pace.
+        if was_refused && !self.config.longest_backoff.is_zero() {
+            return self.fail_dial(id, Reason::AppIdInUse.into());
+        }
+        if let Some(dial) = self.dials.get_mut(id) {
+            dial.back_off(&mut self.out);
+        }
+        self.close_peer(peer, Close::Flush);
     }
 
     /// Redials an unnamed target by the id that it has revealed.
@@ -207,6 +221,7 @@ impl Node {
                 }
                 let sent = self.dials.get_mut(id).and_then(|dial| dial.registered_at());
                 self.bind(peer, key, info, terms, sent);
+                self.release_held(key);
                 self.handle_kept(peer);
             }
             None => self.fail_dial(id, Reason::LimitReached.into()),

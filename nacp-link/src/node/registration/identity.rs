@@ -163,7 +163,7 @@ impl Node {
         let Some((key, link)) = self.links.find(app) else {
             return;
         };
-        let own = link.own_peer().and_then(|peer| self.peers.get(peer));
+        let own = link.connection().and_then(|peer| self.peers.get(peer));
         let is_taken = link.user().is_some_and(|user| match own {
             Some(peer) => !peer.is_dialled() && self.is_reserved_directly(app, user),
             None => self.is_reserved(app, user),

@@ -23,10 +23,8 @@ impl Node {
             self.restart_dial(dial);
         }
         for key in self.links.keys().collect::<Vec<_>>() {
-            let peer = self
-                .links
-                .own_peer(key)
-                .and_then(|peer| self.peers.get(peer));
+            let peer = self.links.get(key).and_then(Link::connection);
+            let peer = peer.and_then(|peer| self.peers.get(peer));
             if let Some(peer) = peer.filter(|peer| peer.is_dialled()) {
                 self.close_keeping_session(peer.id(), key, Cause::Reauthenticating);
             }

@@ -490,6 +490,7 @@ impl Node {
 
     /// Routes a link through this gateway.
     fn come_online_by(&mut self, key: LinkKey, gateway: LinkKey, resumed: Option<bool>) {
+        self.close_silent(key, Cause::Registered);
         let route = self.links.get(gateway).and_then(|by| {
             let peer = by.own_peer()?;
             Some(Route {

@@ -3,7 +3,7 @@
 use serde::de::{self, DeserializeSeed, Visitor};
 
 use super::{PayloadReadError, Reader, Result};
-use crate::scan::Head;
+use crate::scan::{Head, MAX_DEPTH, UNDEFINED};
 
 /// The names of a struct's fields, in their order.
 pub(super) type Fields = &'static [&'static str];
@@ -51,6 +51,20 @@ impl<'a, 'de> Entries<'a, 'de> {
         Ok(!self.ended)
     }
 
+    /// As [`more`](Self::more), after passing over the entries whose value is `undefined`.
+    #[cold]
+    fn more_defined(&mut self) -> Result<bool> {
+        while self.more()? {
+            let mut ahead = self.reader.scanner.clone();
+            ahead.skip_item(MAX_DEPTH)?;
+            if !ahead.skip_if(&[UNDEFINED]) {
+                return Ok(true);
+            }
+            self.reader.scanner = ahead;
+        }
+        Ok(false)
+    }
+
     /// Checks that a visitor that has succeeded has taken everything. For one that has failed, it adds this container to the path
     /// of the error, unless that came after all entries.
     pub(super) fn finish(&mut self, has_succeeded: bool) -> Result<()> {
@@ -93,7 +107,11 @@ impl<'de> de::MapAccess<'de> for &mut Entries<'_, 'de> {
 
     #[inline]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        if self.more()? {
+        let has_more = match self.reader.skips_undefined {
+            true => self.more_defined()?,
+            false => self.more()?,
+        };
+        if has_more {
             self.reader.key_at = self.reader.scanner.at();
             if self.reader.is_strict {
                 self.reader.note_key(self.known);

@@ -6,7 +6,7 @@ use super::error::{Refused, refused};
 use super::path::{self, Position};
 use super::{Pass, PayloadReadError, Reader, Result, date_errors, refusal, remedy};
 use crate::payload::rewrite::rewrite;
-use crate::scan::{Major, Scanner};
+use crate::scan::{Major, Scanner, UNDEFINED};
 use crate::write;
 
 /// A larger payload is not normalised, which costs many times its size.
@@ -97,7 +97,8 @@ pub(super) fn recover(
     let is_read = other_forms(cbor, &mut failure, target)
         || (method != Method::ToValue && repaired(cbor, target))
         || (!failure.is_final() && adapted_forms(cbor, None, &mut failure, target))
-        || (method != Method::ToValue && coerced(cbor, &mut failure, target));
+        || (method != Method::ToValue && coerced(cbor, &mut failure, target))
+        || without_undefined(cbor, target);
     if !is_read {
         return Err(failure.into_error(cbor, method));
     }
@@ -169,6 +170,16 @@ fn repaired(cbor: &[u8], target: &mut dyn Target) -> bool {
         return read(&[0xf6]);
     }
     cbor.len() <= MAX_REPAIRED && rewrite(cbor).is_ok_and(|normal| normal != cbor && read(&normal))
+}
+
+/// Reads without the fields whose value is `undefined`, which JSON would have left out.
+fn without_undefined(cbor: &[u8], target: &mut dyn Target) -> bool {
+    let read = |pass| {
+        let mut reader = Reader::new(Scanner::new(cbor), pass);
+        reader.skips_undefined = true;
+        target.read(&mut reader).is_ok()
+    };
+    cbor.contains(&UNDEFINED) && [Pass::Readable, Pass::Translating].into_iter().any(read)
 }
 
 fn is_empty_map(cbor: &[u8]) -> bool {
