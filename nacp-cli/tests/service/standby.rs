@@ -45,7 +45,9 @@ async fn an_idle_hub_and_its_standby_show_that_the_database_is_down() {
 #[ignore = "needs PostgreSQL"]
 async fn a_standby_listens_only_after_a_takeover_and_the_fenced_hub_exits() {
     let (folder, mut server) = (Folder::new(), Server::new().await);
-    folder.write("service.toml", OPEN);
+    // The reload adds a credential. The first one would make a stranger of the caller, who is to keep its keys.
+    let file = format!("{OPEN}apps.other.user = 4000001\napps.'*'.offer = '*'\n");
+    folder.write("service.toml", &file);
     let url = server.url();
     let start = |socket| {
         let args = format!(
@@ -66,7 +68,7 @@ async fn a_standby_listens_only_after_a_takeover_and_the_fenced_hub_exits() {
     let mut second = start("second");
     assert_eq!(second.started["event"], "standby");
     assert_eq!(
-        second.reload(&format!("{OPEN}apps.listed.user = 4000000"))["failure"],
+        second.reload(&format!("{file}apps.listed.user = 4000000"))["failure"],
         json!(null)
     );
     folder.assert_run(
