@@ -4,7 +4,7 @@ use serde_json::Value;
 
 const MAX_SAFE_INTEGER: f64 = ((1_u64 << 53) - 1) as f64;
 
-/// An HTTP body is accepted exactly if it is JSON of at most 126 levels and integers of 128 bits, and keeps its value as a payload. Any payload becomes
+/// An HTTP body is accepted exactly if it is JSON of at most 126 levels, without a repeated field or a number that would be rounded, and keeps its value as a payload. Any payload becomes
 /// valid JSON, or is refused.
 pub fn bodies(data: &[u8]) {
     if let Ok(payload) = Payload::from_cbor(data.to_vec())
@@ -22,9 +22,26 @@ pub fn bodies(data: &[u8]) {
         Ok(payload) => {
             let text = json::write(&payload, &mut |_| Ok(())).unwrap();
             let (value, expected) = (serde_json::from_slice(&text).unwrap(), expected.unwrap());
+            assert_eq!(written_fields(data), fields(&expected));
             assert!(is_same(&value, &expected), "{value} is not {expected}");
         }
-        Err(problem) if problem.detail.contains("128 bits") => assert!(has_wide_integer(text)),
+        Err(problem)
+            if problem
+                .detail
+                .starts_with("invalid JSON: an integer exceeds") =>
+        {
+            assert!(has_wide_integer(text))
+        }
+        Err(problem)
+            if problem
+                .detail
+                .starts_with("invalid JSON: a float would round") =>
+        {
+            assert!(may_be_rounded(text))
+        }
+        Err(problem) if problem.detail.contains("appears twice") => {
+            assert!(expected.is_none_or(|it| written_fields(text) > fields(&it)));
+        }
         Err(problem) => assert_eq!((problem.status, expected), (400, None)),
     }
 }
@@ -56,18 +73,44 @@ fn has_wide_integer(json: &[u8]) -> bool {
     })
 }
 
+/// Returns whether a number has more digits than a float is sure to keep, or an exponent near the end of its range.
+fn may_be_rounded(json: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(json).to_lowercase();
+    let mut words = text.split(|it: char| !it.is_ascii_digit() && it != '.');
+    let is_small = |rest: &str| rest.bytes().take_while(u8::is_ascii_digit).count() > 2;
+    words.any(|word| word.len() > 16) || text.split("e-").skip(1).any(is_small)
+}
+
+fn fields(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(fields).sum(),
+        Value::Object(object) => object.len() + object.values().map(fields).sum::<usize>(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+    }
+}
+
+fn written_fields(json: &[u8]) -> usize {
+    outside_strings(json).filter(|byte| *byte == b':').count()
+}
+
 /// Counts in the text, since a value has lost all but the last of the fields with one name.
 fn depth(json: &[u8]) -> usize {
-    let (mut bytes, mut is_string, mut open, mut most) = (json.iter(), false, 0, 0);
-    while let Some(byte) = bytes.next() {
-        match (byte, is_string) {
-            (b'"', _) => is_string = !is_string,
-            (b'\\', true) => _ = bytes.next(),
-            (b'[' | b'{', false) => open += 1,
-            (b']' | b'}', false) => open -= 1,
+    let levels = outside_strings(json).scan(0_usize, |open, byte| {
+        match byte {
+            b'[' | b'{' => *open += 1,
+            b']' | b'}' => *open = open.saturating_sub(1),
             _ => {}
         }
-        most = most.max(open);
-    }
-    most
+        Some(*open)
+    });
+    levels.max().unwrap_or(0)
+}
+
+fn outside_strings(json: &[u8]) -> impl Iterator<Item = u8> {
+    let (mut is_string, mut is_escaped) = (false, false);
+    json.iter().copied().filter(move |&byte| {
+        is_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        !is_string
+    })
 }

@@ -90,8 +90,17 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_key_keeps_its_first_place_and_its_last_value() {
-        assert_eq!(cbor(r#"{"b":1,"a":2,"\u0062":3}"#), "a2616203616102");
+    fn what_a_payload_would_lose_is_refused() {
+        let error = |json: &str| payload(json).unwrap_err().to_string();
+        assert_eq!(
+            error(r#"[{"b":1,"a":2,"\u0062":3}]"#),
+            r#"ambiguous: the field "b" appears twice"#
+        );
+        assert_eq!(
+            error(r#"{"a":1e-400}"#),
+            "not exact: a float would round 1e-400 to 0.0; shorten it, or send a string"
+        );
+        assert_eq!(cbor("0.10000000000000001"), cbor("0.1"));
     }
 
     #[test]

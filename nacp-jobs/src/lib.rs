@@ -3,6 +3,8 @@
 
 mod calling;
 mod config;
+#[doc(hidden)]
+pub mod decimal;
 mod decision;
 mod directory;
 mod effect;

@@ -96,7 +96,11 @@ impl Offered {
 
     /// What the app is to get for the arguments of a call.
     pub(super) fn argument(&self, arguments: Option<JsonObject>) -> Result<Payload, String> {
-        let argument = self.passing.argument(arguments.unwrap_or_default())?;
+        let arguments = arguments.unwrap_or_default();
+        if let Some(Value::String(why)) = arguments.get(super::transport::REFUSED) {
+            return Err(format!("the arguments are {why}"));
+        }
+        let argument = self.passing.argument(arguments)?;
         value::payload(&argument.to_string()).map_err(|error| error.to_string())
     }
 }

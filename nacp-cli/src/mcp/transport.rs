@@ -6,6 +6,9 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream;
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite};
 use tokio_util::io::StreamReader;
 
@@ -15,6 +18,21 @@ use crate::value::{self, Json};
 /// The fewest digits of an integer beyond 64 bits.
 const WIDE_DIGITS: usize = 19;
 
+/// The only field of arguments that have been replaced by the reason why they cannot be sent.
+pub(super) const REFUSED: &str = "\0refused";
+
+#[derive(Deserialize)]
+struct Message<'a> {
+    #[serde(borrow)]
+    params: Params<'a>,
+}
+
+#[derive(Deserialize)]
+struct Params<'a> {
+    #[serde(borrow)]
+    arguments: &'a RawValue,
+}
+
 pub(super) fn reader() -> impl AsyncRead + Send + Unpin {
     let chunks = stream::try_unfold((), |()| async {
         let chunk = stdio::read().await?;
@@ -23,7 +41,7 @@ pub(super) fn reader() -> impl AsyncRead + Send + Unpin {
     let lines = StreamReader::new(Box::pin(chunks)).split(b'\n');
     let lines = stream::try_unfold(lines, async |mut lines| {
         let line = lines.next_segment().await?.map(|line| {
-            let mut line = with_exact_integers(&line).unwrap_or(line);
+            let mut line = with_exact_arguments(&line).unwrap_or(line);
             line.push(b'\n');
             (Cursor::new(line), lines)
         });
@@ -32,12 +50,21 @@ pub(super) fn reader() -> impl AsyncRead + Send + Unpin {
     StreamReader::new(Box::pin(lines))
 }
 
-/// Rewrites the integers of a message that the server's parser would round as `$bigint`. Returns `None` if it can stay as it is.
-fn with_exact_integers(line: &[u8]) -> Option<Vec<u8>> {
-    let mut digits = line.split(|byte| !byte.is_ascii_digit());
-    digits.find(|digits| digits.len() >= WIDE_DIGITS)?;
-    let message = value::payload(str::from_utf8(line).ok()?).ok()?;
-    serde_json::to_vec(&Json::printed(&message)).ok()
+/// Rewrites the arguments that the server's parser would change: a wide integer becomes `$bigint`, and any other loss [`REFUSED`].
+/// Returns `None` if the message can stay as it is.
+fn with_exact_arguments(line: &[u8]) -> Option<Vec<u8>> {
+    let message: Message<'_> = serde_json::from_slice(line).ok()?;
+    let written = message.params.arguments.get();
+    let mut digits = written.split(|it: char| !it.is_ascii_digit());
+    let exact = match value::payload(written) {
+        Ok(arguments) if digits.any(|it| it.len() >= WIDE_DIGITS) => {
+            serde_json::to_vec(&Json::printed(&arguments))
+        }
+        Err(error) if error.is_loss() => serde_json::to_vec(&json!({REFUSED: error.to_string()})),
+        Ok(_) | Err(_) => return None,
+    };
+    let start = written.as_ptr().addr() - line.as_ptr().addr();
+    Some([&line[..start], &exact.ok()?, &line[start + written.len()..]].concat())
 }
 
 pub(super) fn writer() -> impl AsyncWrite + Send + Unpin {

@@ -66,7 +66,12 @@ fn is_file_name(word: &str) -> bool {
 
 /// Whether a text can be meant as an argument.
 pub(crate) fn is_argument(text: &str) -> bool {
-    text == "-" || text.starts_with('@') || value::payload(text).is_ok()
+    let is_json = || {
+        value::payload(text)
+            .err()
+            .is_none_or(|error| error.is_loss())
+    };
+    text == "-" || text.starts_with('@') || is_json()
 }
 
 /// Standard input has not ended in time.

@@ -3,11 +3,12 @@
 //! Each container is split into the texts of its elements, so a number is still seen as it was written. The `arbitrary_precision`
 //! and `preserve_order` features of `serde_json` are not an option: they change every `serde_json::Value` in the build.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use ciborium_ll::tag::BIGPOS;
 use ciborium_ll::{Encoder, Header, simple};
+use nacp::internal::decimal;
 use nacp::proto::{Payload, PayloadError};
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
@@ -35,11 +36,22 @@ pub enum ValueError {
     NotSendable(#[from] PayloadError),
     #[error("nested more than {} levels deep", MAX_DEPTH)]
     TooDeep,
+    #[error("not exact: a float would round {text} to {float:?}; shorten it, or send a string")]
+    Rounded { text: String, float: f64 },
+    #[error("ambiguous: the field {0:?} appears twice")]
+    Repeated(String),
     #[error("`{key}` does not hold {expected}")]
     BadForm {
         key: &'static str,
         expected: &'static str,
     },
+}
+
+impl ValueError {
+    /// Returns whether the text is JSON, of which a payload would lose a part.
+    pub(crate) const fn is_loss(&self) -> bool {
+        matches!(self, Self::Rounded { .. } | Self::Repeated(_))
+    }
 }
 
 impl From<serde_json::Error> for ValueError {
@@ -83,9 +95,7 @@ impl Writer {
             [b'"', ..] => self.text(&serde_json::from_str::<String>(text)?),
             [b'[', ..] => self.container(text, Header::Array, Self::value)?,
             [b'{', ..] => self.object(&Deserializer::from_str(text).deserialize_map(Entries)?)?,
-            _ if text == "-0" || text.contains(['.', 'e', 'E']) => {
-                self.header(Header::Float(serde_json::from_str(text)?));
-            }
+            _ if text == "-0" || text.contains(['.', 'e', 'E']) => self.float(text)?,
             _ => self.integer(text)?,
         }
         self.depth -= 1;
@@ -106,6 +116,16 @@ impl Writer {
     fn bytes(&mut self, bytes: &[u8]) {
         self.header(Header::Bytes(Some(bytes.len())));
         self.cbor.extend_from_slice(bytes);
+    }
+
+    fn float(&mut self, text: &str) -> Result {
+        let float = serde_json::from_str(text)?;
+        if !decimal::carries(float, text) {
+            let text = format!("{text:.64}");
+            return Err(ValueError::Rounded { text, float });
+        }
+        self.header(Header::Float(float));
+        Ok(())
     }
 
     fn integer(&mut self, digits: &str) -> Result {
@@ -158,6 +178,10 @@ impl Writer {
     }
 
     fn object(&mut self, entries: &[(String, &RawValue)]) -> Result {
+        let mut names = BTreeSet::new();
+        if let Some((name, _)) = entries.iter().find(|(name, _)| !names.insert(name)) {
+            return Err(ValueError::Repeated(format!("{name:.64}")));
+        }
         if let Some(written) = self.form(entries) {
             return written;
         }
@@ -232,7 +256,7 @@ impl<'de, F: FnMut(&RawValue) -> Result> Visitor<'de> for EachElement<F> {
     }
 }
 
-/// Yields the entries of an object. As in JavaScript and Python, a repeated key has its first place and its last value.
+/// Yields the entries of an object, in their order.
 struct Entries;
 
 impl<'de> Visitor<'de> for Entries {
@@ -246,16 +270,6 @@ impl<'de> Visitor<'de> for Entries {
         self,
         mut object: A,
     ) -> std::result::Result<Self::Value, A::Error> {
-        let mut by_key = BTreeMap::new();
-        while let Some((key, value)) = object.next_entry::<String, &RawValue>()? {
-            let place = by_key.len();
-            by_key.entry(key).or_insert((place, value)).1 = value;
-        }
-        let mut entries = Vec::from_iter(by_key);
-        entries.sort_unstable_by_key(|(_, (place, _))| *place);
-        Ok(entries
-            .into_iter()
-            .map(|(key, (_, value))| (key, value))
-            .collect())
+        std::iter::from_fn(|| object.next_entry().transpose()).collect()
     }
 }

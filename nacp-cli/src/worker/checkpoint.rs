@@ -61,6 +61,8 @@ mod tests {
             r#"{"$bytes":"00ff"}"#,
             r#"{"$bytes":"no digits"}"#,
             r#"{"$float":"inf"}"#,
+            r#"{"a":3.14159265358979323846}"#,
+            r#"{"a":1,"a":2}"#,
             r#"[1e999,"\udc80"]"#,
         ] {
             let stored = Payload::new(&Checkpoint::new(json).to_payload().unwrap()).unwrap();

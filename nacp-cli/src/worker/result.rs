@@ -38,6 +38,10 @@ impl Decoded {
             (Ok(text), StdoutMode::Auto) => match value::payload(&non_finite::tag(text)) {
                 Ok(parsed) if value::is_respelled(text, &parsed) => string(text)?,
                 Ok(parsed) => parsed,
+                Err(error) if error.is_loss() => match text.trim_start().starts_with(['{', '[']) {
+                    true => return Err(error.into()),
+                    false => string(text)?,
+                },
                 Err(_) => {
                     is_mixed = ends_with_json(unmarked);
                     string(text)?
@@ -118,6 +122,10 @@ mod tests {
             (b"-0", Auto, Some(json!("-0"))),
             (b"Infinity\n", Auto, Some(json!("Infinity"))),
             (b"[1.10]", Auto, Some(json!([1.1]))),
+            (b"1e-400\n", Auto, Some(json!("1e-400"))),
+            (b"[1e-400]", Auto, None),
+            (br#"{"a":1,"a":2}"#, Auto, None),
+            (b"1e-400", Json, None),
             (b"1.10", Json, Some(json!(1.1))),
             (b"\xff\n", Auto, Some(json!({"$bytes": "ff0a"}))),
             (b"12e3\r\n", Text, Some(json!("12e3"))),

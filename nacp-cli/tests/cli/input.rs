@@ -94,6 +94,15 @@ fn mistakes_are_named_before_anything_is_dialled() {
             &["call", "echo", "text"],
             r#"quote a string twice, as in '"text"'"#,
         ),
+        (&["call", "echo", "1e-400"], "would round 1e-400 to 0.0"),
+        (
+            &["emit", "a", "[3.14159265358979323846]"],
+            "to 3.141592653589793;",
+        ),
+        (
+            &["signal", "job", r#"{"a":1,"a":2}"#],
+            r#"the field "a" appears twice"#,
+        ),
         (&["signal", "job", "-x"], "unknown option -x"),
         (&["emit", "a", "--jsno"], "unknown option --jsno"),
         (&["ls", "--timeout", "2M"], "`M` is ambiguous"),

@@ -96,6 +96,8 @@ fn a_tool_refuses_an_unknown_parameter_and_gets_exact_integers() {
     for (name, arguments, is_error, expected) in [
         ("limit", r#"{"ammount":5}"#, true, UNKNOWN),
         ("train", r#"{"ammount":5}"#, true, UNKNOWN),
+        ("limit", r#"{"amount":1,"amount":2}"#, true, "appears twice"),
+        ("limit", r#"{"amount":1e-400}"#, true, "would round 1e-400"),
         (
             "not",
             r#"{"argument":true,"twice":true}"#,

@@ -2,21 +2,21 @@
 
 mod literals;
 
+use std::hash::{DefaultHasher, Hasher as _};
 use std::{fmt, io};
 
 use ciborium_ll::{Decoder, Encoder, Header, simple, tag};
+use hashbrown::HashSet;
 use nacp_proto::Payload;
 use serde::Deserializer;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 
 use super::Problem;
+use crate::decimal;
 use literals::Literals;
 
 /// A message and the mark of a resubmission take the other two levels.
 const MAX_DEPTH: u8 = 126;
-
-/// `serde_json` passes an integer beyond 64 bits as a float, of at least this magnitude.
-const WIDE: f64 = (1_u64 << 63) as f64;
 
 /// The bytes that a conversion may write before it asks for more.
 const STEP: usize = 64 << 10;
@@ -28,7 +28,8 @@ pub type Reserve<'a> = &'a mut dyn FnMut(u64) -> Result<(), Problem>;
 ///
 /// # Errors
 ///
-/// Fails unless it is JSON of at most 126 levels whose integers fit an `i128` or a `u128`, and `reserve` allows the result.
+/// Fails unless it is JSON of at most 126 levels without a repeated field, its integers fit an `i128` or a `u128`, floats
+/// [carry](decimal::carries) its other numbers, and `reserve` allows the result.
 pub fn read(body: &[u8], reserve: Reserve<'_>) -> Result<Payload, Problem> {
     // Windows programs write a byte order mark, which a parser may ignore (RFC 8259, section 8.1).
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
@@ -216,8 +217,12 @@ impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, '_, W> {
 
     fn visit_f64<E: de::Error>(mut self, value: f64) -> Result<(), E> {
         self.literals.count();
-        match (value.abs() >= WIDE).then(|| self.literals.latest()) {
-            Some(Some(text)) if !text.contains(['.', 'e', 'E']) => self.push_wide(text),
+        match self.literals.latest() {
+            // `serde_json` passes an integer beyond 64 bits as a float.
+            Some(text) if text != "-0" && !text.contains(['.', 'e', 'E']) => self.push_wide(text),
+            Some(text) if !decimal::carries(value, text) => Err(E::custom(format_args!(
+                "a float would round {text:.64} to {value:?} (shorten it, or send a string)"
+            ))),
             _ => self.push(Header::Float(value)),
         }
     }
@@ -235,7 +240,16 @@ impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, '_, W> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<(), A::Error> {
         self.open(Header::Map(None))?;
-        while entries.next_key_seed(self.child())?.is_some() {
+        // The names themselves would take several times the memory of the body.
+        let mut hashes = HashSet::new();
+        while let Some(name) = entries.next_key::<String>()? {
+            let mut hasher = DefaultHasher::new();
+            hasher.write(name.as_bytes());
+            if !hashes.insert(hasher.finish()) {
+                let error = format!("the field `{name:.64}` appears twice");
+                return Err(de::Error::custom(error));
+            }
+            self.child().visit_str::<A::Error>(&name)?;
             entries.next_value_seed(self.child())?;
         }
         self.push(Header::Break)
