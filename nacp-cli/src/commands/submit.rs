@@ -47,8 +47,8 @@ A job that exists keeps its result and options, also if another batch has
 created it. --concurrency-key takes placeholders, as --job-key does.
 
 The exit code is 1 if a key is in use with another argument or, with --wait, if
-one of its jobs has disappeared, or any of this name in the batch has failed or
-was aborted.
+the hub has lost one of its jobs or results, or any of this name in the batch
+has failed or was aborted.
 
 Ctrl-C leaves the jobs running. The command waits two minutes for a hub that
 restarts. --timeout replaces that, and limits the time between two outcomes.";
@@ -96,7 +96,7 @@ pub(crate) struct SubmitArgs {
 
     /// The table's first row names its columns
     ///
-    /// This is needed only if that row could be data.
+    /// This is needed unless a key names a column, or the first column has a name such as id, name or path.
     #[arg(long, conflicts_with_all = ["lines", "null"], hide_short_help = true)]
     header: bool,
 

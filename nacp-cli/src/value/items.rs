@@ -7,7 +7,6 @@ mod scanner;
 mod separator;
 mod strays;
 mod table;
-mod title;
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -167,7 +166,7 @@ impl<'a> Items<'a> {
         self.table().map(Table::header)
     }
 
-    /// Returns what the user must be told about the rows at the top of a table, such as that a title is skipped.
+    /// Returns what the user must be told about the rows at the top of a table, such as that one is taken as the header.
     pub fn warning(&self) -> Option<&str> {
         self.table()?.warning()
     }

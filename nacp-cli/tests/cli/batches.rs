@@ -199,10 +199,10 @@ fn a_doubtful_table_submits_nothing_until_an_option_settles_it() {
             json!([{"Ort": "Ulm"}]),
         ),
         (
-            "a,n\nx,1\nSum,1\n",
+            "id,n\nx,1\nSum,1\n",
             "line 3: this could be totals",
             "--all-rows",
-            json!([{"a": "x", "n": "1"}, {"a": "Sum", "n": "1"}]),
+            json!([{"id": "x", "n": "1"}, {"id": "Sum", "n": "1"}]),
         ),
     ] {
         let batch = format!("b{}", text.len());
@@ -216,16 +216,24 @@ fn a_doubtful_table_submits_nothing_until_an_option_settles_it() {
 }
 
 #[test]
-fn a_title_is_skipped_with_a_warning_even_when_quiet() {
+fn a_row_that_becomes_no_job_is_always_named() {
     let farm = Farm::new();
-    let run = submit(
-        &farm,
-        "Our files;\n;\npath;n\na;1\n",
-        "--input csv --batch b -q",
-    );
-    let warning = "warning: in: line 1 is skipped as a title, and line 3 is the header\n";
-    assert_eq!((run.code, &*run.stderr), (0, warning));
-    assert_eq!(arguments(&farm, "b"), json!([{"path": "a", "n": "1"}]));
+    let taken = "warning: in: line 1 is taken as the header: pass --header if it names the columns, \
+        or --columns NAME,NAME,… if it is data\n";
+    for (title, options, said) in [
+        (
+            "Our files;\n;\n",
+            "--input csv -q",
+            "warning: in: line 1 is skipped as a title, and line 3 is the header\n",
+        ),
+        ("", "--input csv -q", taken),
+        ("", "--header", "in: line 1 is the header\n"),
+    ] {
+        let text = format!("{title}path;n\na;1\n");
+        let run = submit(&farm, &text, &format!("{options} --batch b"));
+        assert_eq!((run.code, &*run.stderr), (0, said));
+        assert_eq!(arguments(&farm, "b"), json!([{"path": "a", "n": "1"}]));
+    }
 }
 
 #[test]
@@ -255,12 +263,12 @@ fn a_key_that_no_column_fills_names_the_header() {
 fn a_piped_table_with_a_fault_in_its_last_row_submits_nothing() {
     let farm = Farm::new();
     let text = format!("a,b\n{}3", "1,2\n".repeat(3000));
-    let run = close(piped(&farm, &text, "--input csv"));
+    let run = close(piped(&farm, &text, "--header"));
     let message = "standard input, line 3002: 1 cell, but the header on line 1 has 2: \
         give each row a cell for each column; nothing was submitted";
     assert_eq!(error(&run), (2, message));
     assert_eq!(queue(&farm)["queued"], 0);
-    close(piped(&farm, "a,b\n1,2", "--input csv --batch b"));
+    close(piped(&farm, "a,b\n1,2", "--header --batch b"));
     assert_eq!(arguments(&farm, "b"), json!([{"a": "1", "b": "2"}]));
 }
 

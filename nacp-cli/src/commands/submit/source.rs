@@ -317,14 +317,11 @@ impl Source {
         if items.is_ambiguous() {
             notes.note("each element of the array is a job; --input jsonl makes the line one job");
         }
+        let name = self.reading.name();
         if let Some(warning) = items.warning() {
-            notes.warning(format_args!("{}: {warning}", self.reading.name()));
-        }
-        if let Some((Some(_), names)) = items.header().filter(|(_, names)| names.len() == 1) {
-            notes.note(format_args!(
-                "{:?} is the header; --lines reads a list without one",
-                &names[0]
-            ));
+            notes.warning(format_args!("{name}: {warning}"));
+        } else if let Some((Some(place), _)) = items.header() {
+            notes.note(format_args!("{name}: {place} is the header"));
         }
         while self.reading.next(&mut items)?.is_some_and(&mut accept) {}
         Ok(())

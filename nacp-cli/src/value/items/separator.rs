@@ -4,7 +4,7 @@ use std::iter::from_fn;
 
 use super::rows::{Row, Rows};
 use super::scanner::Scanner;
-use super::{BadItem, bad, title};
+use super::{BadItem, bad, header};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 
@@ -94,7 +94,7 @@ struct Trial {
 impl Trial {
     fn new(sample: &[u8], separator: u8) -> Self {
         let rows = first_rows(sample, separator);
-        let header = title::length(&rows);
+        let header = header::title_length(&rows);
         let width = rows.get(header).map_or(0, |row| row.cells.len());
         Self {
             separator,

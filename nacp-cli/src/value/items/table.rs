@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 use super::rows::{Row, Rows};
 use super::scanner::Scanner;
 use super::strays::Strays;
-use super::{BadItem, Place, bad, header, separator, title};
+use super::{BadItem, Place, bad, header, separator};
 
 /// How much is read ahead to find the separator and the header.
 const SAMPLE_BYTES: usize = 1 << 20;
@@ -89,16 +89,13 @@ impl Table {
         first_rows: &'a [Row],
         is_confirmed: bool,
     ) -> Result<&'a [Row], BadItem> {
-        let title_rows;
-        (title_rows, self.warning) = title::find(first_rows)?;
+        let title_rows = header::skip_title(first_rows)?;
         for _ in 0..title_rows {
             self.rows.read(scanner)?;
         }
         let body = first_rows.get(title_rows + 1..).unwrap_or_default();
         if let Some(row) = self.rows.read(scanner)? {
-            if !is_confirmed {
-                header::check(&row, body)?;
-            }
+            self.warning = header::check(&first_rows[..title_rows], &row, is_confirmed)?;
             self.rows.follow(&row);
             (self.place, self.names) = (Some(row.place), row.cells);
         }
