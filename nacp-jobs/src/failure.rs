@@ -338,7 +338,7 @@ pub(crate) fn expired() -> Answer {
 }
 
 pub(crate) fn evicted() -> Answer {
-    let error = "the job with this key has succeeded, but its result has been evicted: to run it again, delete the key";
+    let error = "this key belongs to an earlier job, perhaps with another argument, whose result has been evicted: to start a job with it, delete the key";
     Failure::new(error).of_kind(Failure::EXPIRED).failed()
 }
 

@@ -14,7 +14,7 @@ use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use batch::{
-    Action, Add, Added, AddedKey, Batches, Counted, MAX_ADDED, Pause, ScheduleAction,
+    Action, Add, Added, AddedKey, Batches, Counted, MAX_ADDED, MAX_COUNTED, Pause, ScheduleAction,
     ScheduleControl, Select, Selected, Submit,
 };
 pub use batch::{batches, pause, pause_schedule, start_schedule};
@@ -181,11 +181,14 @@ pub(crate) struct Locate {
     pub(crate) slot_free_ms: Option<u32>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Located {
     pub(crate) is_accepting: bool,
     pub(crate) jobs: Vec<Holding>,
+    /// How many of a hub's successes among them have lost their results.
+    #[serde(default, skip_serializing_if = "crate::owner::record::is_default")]
+    pub(crate) evicted: usize,
     /// How many jobs would start at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) free: Option<usize>,

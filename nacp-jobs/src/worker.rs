@@ -36,7 +36,7 @@ mod vacancies;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use nacp_link::{LinkState, RunningId, Settlement};
+use nacp_link::{Answer, LinkState, RunningId, Settlement};
 use nacp_proto::AppId;
 
 use crate::config::Config;
@@ -78,8 +78,8 @@ pub(crate) struct Worker {
     /// Whether the store had jobs in [earlier scopes](crate::owner::scope).
     has_earlier_scopes: bool,
     outcomes: Outcomes,
-    /// The deletions that wait for their commit, with their counts.
-    deletions: BTreeMap<JobId, (Operator, usize)>,
+    /// The deletions that wait for their commit, with their responses.
+    deletions: BTreeMap<JobId, (Operator, Answer)>,
     store: Store,
 }
 

@@ -11,6 +11,7 @@ in_each_topology! {
     an_unknown_name_is_refused_and_jobs_of_a_removed_name_are_kept,
     a_full_queue_refuses_new_jobs_and_keeps_the_accepted_ones,
     an_oversized_argument_checkpoint_or_result_is_refused,
+    input_that_the_worker_cannot_receive_fails_the_job_until_it_is_retried,
     log_text_outlives_a_checkpoint_that_cannot_be_sent,
     log_text_that_cannot_be_sent_does_not_hold_back_the_result,
     log_text_behind_a_report_that_cannot_be_sent_is_stored,
@@ -106,6 +107,28 @@ async fn running_with_small_messages(cluster: &mut Cluster) -> (NApp, Job, Attem
     cluster.worker("a").await;
     let job = submit(&caller, "k").await;
     (caller, job, cluster.attempt(1).await)
+}
+
+async fn input_that_the_worker_cannot_receive_fails_the_job_until_it_is_retried(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.config.jobs[0].retries = 3;
+    let caller = cluster.start().await;
+    let small = |worker: nacp::Builder| worker.max_message_bytes(MESSAGE_BYTES as u64);
+    cluster.worker_with("a", small).await;
+    let job = submit(&caller, "k").await;
+    let attempt = cluster.attempt(1).await;
+    within(1, attempt.checkpoint(&7)).await?;
+    let (record, large) = (cluster.record("k").await, "x".repeat(MESSAGE_BYTES));
+    let input = Signal::Normal(nacp::Payload::new(&large)?);
+    caller.steer("hub", &record.id, input).await?;
+    let error = result(job).await.unwrap_err().to_string();
+    assert!(error.contains("an input exceeds the worker's"), "{error}");
+    within(1, attempt.stop()).await;
+    cluster.no_attempt(60).await;
+    caller.retry_job("hub", &record, false).await?;
+    assert_eq!(cluster.attempt(1).await.origin(), (2, Some(7)));
+    Ok(())
 }
 
 async fn log_text_outlives_a_checkpoint_that_cannot_be_sent(cluster: &mut Cluster) -> Outcome {

@@ -337,8 +337,7 @@ async fn an_app_redials_within_two_seconds_while_it_has_a_job_or_its_outcome() {
             Ok::<_, HandlerError>(())
         };
         let server = site.server().await;
-        let agent = site.app("agent").keep_results(HOUR / 6).job("work", work);
-        let agent = agent.start().await.unwrap();
+        let agent = site.app("agent").job("work", work).start().await.unwrap();
         if is_forever {
             agent.connect(TARGET).forever().unwrap();
         } else {
@@ -348,9 +347,15 @@ async fn an_app_redials_within_two_seconds_while_it_has_a_job_or_its_outcome() {
         let job = server.run("agent", "work", &()).key("k").await.unwrap();
         job.accepted().await.unwrap();
         server.terminate_now();
-        // It runs for ten minutes, and its outcome is retained for ten more.
+        // It runs for ten minutes, and its outcome is retained for a day, whose first and last minutes are sampled.
         let mut is_prompt = Vec::new();
-        for _ in 0..3 {
+        for skipped in [
+            Duration::ZERO,
+            Duration::ZERO,
+            24 * HOUR - HOUR / 3,
+            Duration::ZERO,
+        ] {
+            tokio::time::advance(skipped).await;
             let mut longest = 0;
             let mut quiet = 0;
             for _ in 0..5990 {
@@ -360,6 +365,6 @@ async fn an_app_redials_within_two_seconds_while_it_has_a_job_or_its_outcome() {
             }
             is_prompt.push(longest <= 20);
         }
-        assert_eq!(is_prompt, [true, true, false]);
+        assert_eq!(is_prompt, [true, true, true, false]);
     }
 }

@@ -6,6 +6,7 @@ mod crowds;
 mod deploys;
 mod dialling;
 mod draining;
+mod foreign;
 mod holding;
 mod metered;
 mod refusals;

@@ -18,7 +18,8 @@ It removes the jobs with their outcomes and logs, so that their keys can run
 again, also if the outcomes have been evicted. A selection needs a hub; a
 worker deletes by key. Unfinished jobs remain: abort them first. With
 --batch, a job that another batch has too only leaves this one. A selection
-needs --yes or a confirmation. The exit code is 1 if a job was denied.";
+needs --yes or a confirmation, and another user's job --yes or its id. The
+exit code is 1 if a job was denied.";
 
 /// Delete finished jobs
 #[derive(Debug, Clone, Args)]

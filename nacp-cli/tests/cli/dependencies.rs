@@ -6,6 +6,7 @@ use std::process::Child;
 
 use serde_json::json;
 
+use crate::input::assert_fails;
 use crate::support::farm::{Farm, eventually};
 use crate::support::finish;
 
@@ -174,16 +175,32 @@ fn an_export_fails_if_its_batch_has_lost_outcomes_that_it_selects() {
 fn an_evicted_key_runs_again_only_once_it_is_deleted() {
     let farm = Farm::with_config("hub.max-results = 1\n[hub.jobs.train]");
     let _worker = farm.worker("--at-most 1", "echo $NACP_JOB_KEY >>runs");
-    assert_eq!(finish(wait_for(&farm, "a\nb\n")).code, 0);
+    let waited = finish(wait_for(&farm, "a\nb\n"));
+    let error = &waited.json()["error"];
+    assert_eq!((waited.code, &error["reason"]), (1, &json!("outcome-lost")));
+    assert_eq!(
+        error["message"],
+        "1 job succeeded, but the hub has evicted the results"
+    );
     farm.ok("call train {} --job-key c");
-    let repeat = farm.run("call train {} --job-key a");
-    assert_eq!(repeat.code, 1);
-    assert!(repeat.stderr.contains("has been evicted"), "{repeat:?}");
+    for argument in ["\"a\"", "{}"] {
+        let repeat = farm.run(&format!("call train {argument} --job-key a"));
+        assert_fails(
+            &repeat,
+            1,
+            "an earlier job, perhaps with another argument, whose result has been evicted",
+        );
+        assert_fails(
+            &repeat,
+            1,
+            "use a new key, or free an evicted one with `nacp-cli delete KEY`",
+        );
+    }
     assert_eq!(finish(wait_for(&farm, "a\nb\n")).json()["conflicts"], 2);
     assert_eq!(farm.ok("delete a"), "deleted 1 job\n");
     assert_eq!(farm.run("delete a").code, 1);
     assert_eq!(farm.ok("delete --batch june -y"), "deleted 1 job\n");
-    assert_eq!(finish(wait_for(&farm, "a\nb\n")).code, 0);
+    assert_eq!(finish(wait_for(&farm, "a\nb\n")).json()["created"], 2);
     assert_eq!(farm.read("runs"), "a\nb\nc\na\nb");
 }
 

@@ -102,7 +102,7 @@ fn an_event_that_one_subscriber_cannot_take_is_an_error_and_reaches_the_others()
     let _narrow = subscribe("narrow", &target, |app| app.max_message_bytes(64 << 10));
     let _wide = subscribe("wide", &target, |app| app);
     let run = feed(emit, &format!("a:b \"{}\"\na:c 1\n", "x".repeat(100_000)));
-    let counts = "2 emitted, 3 delivered, 1 unconfirmed\n";
+    let counts = "2 emitted; of 4 copies for subscribers, 3 delivered, 1 unconfirmed\n";
     assert_eq!((run.code, &*run.stdout), (6, counts), "{run:?}");
 }
 

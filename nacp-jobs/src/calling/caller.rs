@@ -436,6 +436,12 @@ impl Caller {
         self.calls.get(&id).is_some_and(|call| call.abort.is_some())
     }
 
+    /// Returns whether a call's key would not keep a second request from repeating its work.
+    pub(crate) fn is_key_ignored(&self, id: CallId) -> bool {
+        let call = self.calls.get(&id);
+        call.is_some_and(|call| call.state.has_request() && call.is_key_ignored())
+    }
+
     pub(crate) fn cancel_signal(&mut self, io: &mut Io, id: CallId, token: Token) {
         if let Some(call) = self.calls.get_mut(&id) {
             call.signals.cancel(io, token);

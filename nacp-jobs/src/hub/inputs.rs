@@ -293,6 +293,9 @@ impl HubInputs for Hub {
             HubPurpose::Lease(ref app, is_listed) => {
                 self.handle_lease_settled(io, app, is_listed, &settlement)
             }
+            HubPurpose::Signal(id) if settlement.undelivered() == Some(Undelivered::TooLarge) => {
+                self.fail_oversized_input(io, id)
+            }
             HubPurpose::Signal(id) if settlement != Settlement::Delivered => {
                 self.placement.handle_signal_lost(io, &self.ledger, id)
             }

@@ -13,6 +13,7 @@ mod restoring;
 mod unsaved;
 mod writing;
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -35,7 +36,7 @@ use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::admission;
 use crate::owner::controls::Operator;
-use crate::owner::evicted::{EvictedKeys, Evictions};
+use crate::owner::evicted::{EvictedKey, EvictedKeys, Evictions};
 
 /// The deadlines handled before other work gets a turn.
 pub(super) const DEADLINE_BATCH: usize = 1024;
@@ -50,6 +51,8 @@ pub(super) struct Ledger {
     retention: Retention,
     evictions: Evictions,
     evicted: EvictedKeys<Remnant>,
+    /// The same keys in the order in which a deletion takes them.
+    evicted_by_job: BTreeMap<JobId, EvictedKey>,
     /// Those of the newest evicted key, which the next usually shares.
     last_batches: Arc<[Text]>,
     is_closed: bool,

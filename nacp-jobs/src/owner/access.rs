@@ -147,6 +147,20 @@ pub(crate) fn is_own(io: &Io, app: &AppId, scope: Option<&Text>, from: &AppId) -
     scope::is_reached(io, app, scope) && (is_private() || has_submitted())
 }
 
+/// Returns whether an app may delete an evicted key, whose submitter is not known. Where apps share a scope, it is therefore
+/// enough to run the job and to know its key, and for the local user to run it.
+pub(crate) fn may_free(io: &Io, app: &AppId, job: Subject<'_>) -> bool {
+    let owner = payer(job.scope, job.from);
+    let access = JobAccess::new(JobAction::Control, job.name, job.key, Some(&owner));
+    ruling(io, app, access).unwrap_or_else(|| {
+        let is_known = job.key.is_some() || job.scope == Some(&scope::local());
+        let is_own = scope::is_reached(io, app, job.scope)
+            && !scope::is_claimed(io, app, job.scope)
+            && (scope::is_private(job.scope) || (is_known && may_run(io, app, job.name)));
+        is_own || may_steer(io, app, job.name)
+    })
+}
+
 /// The node has already checked [`Wish::Run`].
 pub(crate) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
     ruling(io, app, JobAccess::new(JobAction::Start, name, None, None)) != Some(false)

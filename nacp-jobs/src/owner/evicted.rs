@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nacp_link::JobAction;
 use nacp_proto::{AppId, Text};
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +11,7 @@ use super::hash::hash_job_key;
 use super::shares::Shares;
 use crate::ids::JobKey;
 use crate::io::Io;
+use crate::wire::history::JobQuery;
 
 /// The most keys of one share. All shares together have twice as many.
 pub(crate) const MAX_PER_SHARE: usize = 1 << 20;
@@ -21,6 +21,17 @@ pub(crate) const MAX_PER_SHARE: usize = 1 << 20;
 struct Family {
     name: Text,
     scope: Option<Text>,
+}
+
+impl Family {
+    fn hash_of(&self, key: &str) -> u64 {
+        let key = JobKey {
+            name: self.name.clone(),
+            key: Text::new(key),
+            scope: self.scope.clone(),
+        };
+        EvictedKey::of(&key).hash
+    }
 }
 
 /// A key, of which a hub may have no more than the hash.
@@ -41,6 +52,21 @@ impl EvictedKey {
 
     pub(crate) fn scope(&self) -> Option<&Text> {
         self.family.scope.as_ref()
+    }
+
+    /// Returns whether it has the name and the key of a query, if those are given, and an app may delete it with that query.
+    pub(crate) fn is_deletable(&self, io: &Io, app: &AppId, query: &JobQuery) -> bool {
+        let job = Subject {
+            name: &self.family.name,
+            key: query.key.as_deref(),
+            scope: self.scope(),
+            from: io.node.app_id(),
+        };
+        query.name.as_ref().is_none_or(|name| name == job.name)
+            && job
+                .key
+                .is_none_or(|key| self.family.hash_of(key) == self.hash)
+            && access::may_free(io, app, job)
     }
 }
 
@@ -101,16 +127,24 @@ impl<D> EvictedKeys<D> {
         self.shares.oldest()
     }
 
+    /// Returns an equal key that shares its name and scope with the others, and so takes no memory for them.
+    pub(crate) fn intern(&self, mut key: EvictedKey) -> EvictedKey {
+        if let Some((family, _)) = self.families.get_key_value(&key.family) {
+            key.family = Arc::clone(family);
+        }
+        key
+    }
+
     /// Adds a key, and returns the one that this displaces.
     pub(crate) fn insert(
         &mut self,
-        mut key: EvictedKey,
+        key: EvictedKey,
         expiry: u64,
         detail: D,
     ) -> Option<(EvictedKey, D)> {
         self.remove(&key);
-        let family = self.families.entry(key.family);
-        key.family = Arc::clone(family.key());
+        let key = self.intern(key);
+        let family = self.families.entry(Arc::clone(&key.family));
         family.or_default().insert(key.hash, (expiry, detail));
         self.shares.insert(key.scope(), (expiry, key.clone()), 0);
         let of_all = || self.shares.excess(self.max_per_share.saturating_mul(2), 0);
@@ -147,38 +181,11 @@ impl<D> EvictedKeys<D> {
         }
     }
 
-    /// Returns the keys that an app may delete, and that have this name and this idempotency key if those are given.
-    pub(crate) fn deletable(
-        &self,
-        io: &Io,
-        app: &AppId,
-        name: Option<&str>,
-        key: Option<&str>,
-    ) -> impl Iterator<Item = (EvictedKey, &D)> {
-        let families = self.families.iter().filter(move |(family, _)| {
-            let job = Subject {
-                name: &family.name,
-                key,
-                scope: family.scope.as_ref(),
-                // The app that has started it is not known, so only its user counts.
-                from: io.node.app_id(),
-            };
-            name.is_none_or(|name| name == job.name)
-                && access::allows(io, app, JobAction::Control, job, false)
-        });
-        families.flat_map(move |(family, keys)| {
-            let hashes = key.map_or(0..=u64::MAX, |key| {
-                let EvictedKey { hash, .. } = EvictedKey::of(&JobKey {
-                    name: family.name.clone(),
-                    key: Text::new(key),
-                    scope: family.scope.clone(),
-                });
-                hash..=hash
-            });
-            keys.range(hashes).map(move |(&hash, (_, detail))| {
-                let family = Arc::clone(family);
-                (EvictedKey { hash, family }, detail)
-            })
+    /// Returns the keys of any name and scope that have this idempotency key.
+    pub(crate) fn with_key(&self, key: &str) -> impl Iterator<Item = (EvictedKey, &D)> {
+        self.families.iter().filter_map(move |(family, keys)| {
+            let (hash, family) = (family.hash_of(key), Arc::clone(family));
+            Some((EvictedKey { hash, family }, &keys.get(&hash)?.1))
         })
     }
 }

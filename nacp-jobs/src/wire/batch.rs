@@ -12,6 +12,9 @@ use crate::owner::record::is_default;
 /// The most jobs in one [`ADD`](super::ADD).
 pub(crate) const MAX_ADDED: usize = 1000;
 
+/// The most jobs in each list of a [`Counted`].
+pub(crate) const MAX_COUNTED: usize = 10_000;
+
 /// The first item of the payload of `NApp.submit`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Submit {
@@ -103,7 +106,12 @@ pub(crate) struct Counted {
 
 /// Each number as its difference from the previous one, which usually takes one byte.
 mod differences {
-    use serde::{Deserialize as _, Deserializer, Serializer};
+    use std::fmt;
+
+    use serde::de::{Error as _, SeqAccess, Visitor};
+    use serde::{Deserializer, Serializer};
+
+    use super::MAX_COUNTED;
 
     pub(crate) fn serialize<S: Serializer>(
         numbers: &[u64],
@@ -117,12 +125,30 @@ mod differences {
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Vec<u64>, D::Error> {
-        let differences = Vec::<i64>::deserialize(deserializer)?.into_iter();
-        let sums = differences.scan(0_u64, |sum, it| {
-            *sum = sum.wrapping_add_signed(it);
-            Some(*sum)
-        });
-        Ok(sums.collect())
+        deserializer.deserialize_seq(Sums)
+    }
+
+    /// Stops at the limit, since each byte of a list becomes eight.
+    struct Sums;
+
+    impl<'de> Visitor<'de> for Sums {
+        type Value = Vec<u64>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            write!(f, "a list of at most {MAX_COUNTED} jobs")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut differences: A) -> Result<Vec<u64>, A::Error> {
+            let (mut sums, mut sum) = (Vec::new(), 0_u64);
+            while let Some(difference) = differences.next_element()? {
+                if sums.len() == MAX_COUNTED {
+                    return Err(A::Error::invalid_length(MAX_COUNTED + 1, &self));
+                }
+                sum = sum.wrapping_add_signed(difference);
+                sums.push(sum);
+            }
+            Ok(sums)
+        }
     }
 }
 
@@ -135,6 +161,9 @@ pub(crate) struct Selected {
     /// The skipped jobs that have left the query's batch.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) shared: u64,
+    /// The applied jobs whose keys are another user's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) of_other_users: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) counted: Option<Counted>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

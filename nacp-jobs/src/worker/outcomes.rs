@@ -25,6 +25,7 @@ use crate::owner::evicted::{EvictedKey, Evictions};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Conclusion;
 use crate::owner::record::{FORMAT, Finished, Lifetime, Record, Summary, Unfinished, Verdict};
+use crate::owner::scope;
 use crate::owner::uptime::{Boots, Uptime};
 use crate::wire::history::JobQuery;
 use crate::wire::{Holding, Mode, detached};
@@ -252,12 +253,26 @@ impl Outcomes {
                 && is_wanted(summary.verdict)
                 && access::allows(io, app, JobAction::Control, job, false)
         });
-        let keys = self.evicted.all().deletable(io, app, name, key);
-        let keys = keys.filter(|_| is_wanted(Verdict::Succeeded));
-        (
-            outcomes.map(|it| it.id).collect(),
-            keys.map(|(key, _)| key).collect(),
-        )
+        let keys = key
+            .into_iter()
+            .flat_map(|key| self.evicted.all().with_key(key));
+        let keys = keys.map(|(key, _)| key);
+        let keys =
+            keys.filter(|key| is_wanted(Verdict::Succeeded) && key.is_deletable(io, app, query));
+        (outcomes.map(|it| it.id).collect(), keys.collect())
+    }
+
+    /// Returns how many of these outcomes and evicted keys are not of an app's user.
+    pub(super) fn count_of_others(
+        &self,
+        io: &Io,
+        app: &AppId,
+        (outcomes, keys): &(Vec<JobId>, Vec<EvictedKey>),
+    ) -> usize {
+        let outcomes = outcomes.iter().filter_map(|id| self.retention.get(*id));
+        let scopes = outcomes.map(|it| it.key.scope.as_ref());
+        let scopes = scopes.chain(keys.iter().map(EvictedKey::scope));
+        scopes.filter(|it| !scope::is_reached(io, app, *it)).count()
     }
 
     pub(super) fn delete(

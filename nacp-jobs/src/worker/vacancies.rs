@@ -117,8 +117,8 @@ impl Line {
 fn respond(io: &mut Io, request: &RunningId, free: Option<usize>) {
     let located = Located {
         is_accepting: free.is_some(),
-        jobs: Vec::new(),
         free: Some(free.unwrap_or(0).min(MAX_FREE)),
+        ..Located::default()
     };
     io.respond(request, Answer::ok(encode(&located)));
 }

@@ -3,6 +3,7 @@
 //! All users choose from a few keys. In half of the runs the store begins as 0.2.7 would have left it. A [`model`] says which job each
 //! key means and who may see it, and every answer of the [`network`] must equal the model's.
 
+mod directed;
 mod model;
 mod network;
 
@@ -141,25 +142,4 @@ fn every_seed_keeps_each_job_with_its_owner() {
         sweep.run(seed, || run(seed));
     }
     sweep.assert_passed();
-}
-
-#[test]
-fn taking_a_tenants_name_for_an_id_opens_none_of_its_stored_jobs() {
-    let (kiosk, meter) = (0, 1);
-    for is_hub in [false, true] {
-        let mut network = Network::new(is_hub, false);
-        network.restart_server();
-        network.log_in(meter, Credential::Id);
-        network.submit(meter, 1, "june");
-        network.upgrade(Some(APPS[kiosk]));
-        network.restart_server();
-        for credential in [Credential::None, Credential::Principal(0)] {
-            network.log_in(kiosk, credential);
-            let listed: Vec<JobInfo> = network.call(kiosk, wire::JOBS, Payload::null()).unwrap();
-            assert_eq!((listed.len(), network.all_jobs().len()), (0, 1));
-            network.submit(kiosk, 2, "june");
-            let outcomes = network.take_outcomes();
-            assert!(matches!(outcomes[..], [(2, Err(_))]), "{outcomes:?}");
-        }
-    }
 }

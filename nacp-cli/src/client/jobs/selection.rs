@@ -284,6 +284,11 @@ pub(crate) async fn run(
             }
             found => progress.single = found?,
         }
+        if let Some(job) =
+            job.filter(|_| action == BulkAction::Delete && !args.yes && !args.dry_run)
+        {
+            check_own(&history, &query, job).await?;
+        }
         let mut selection = JobSelection::new(&query, action);
         if args.dry_run {
             selection = selection.dry_run();
@@ -316,18 +321,43 @@ async fn check_unlisted(
     if !(is_unknown || lacks_history(&failure)) || apply(history, &mut count).await.is_err() {
         return Err(failure);
     }
+    let others = count.of_other_users();
     match (count.applied(), &query.key) {
         (0, Some(key)) if !is_unknown => {
             Err(no_such_job("delete", &history.app, "finished job", key))
         }
         (0, _) => Err(failure),
         (count @ 2.., Some(key)) if !is_confirmed => {
-            let message = format!("{} have the key {}", jobs(count), escaped(key));
+            let mut message = format!("{} have the key {}", jobs(count), escaped(key));
+            if others > 0 {
+                message += &format!(", {others} of other users");
+            }
             let failure = Failure::new(Exit::SaidNo, "delete", "ambiguous", message);
             Err(failure.hint("choose one with --name, or delete them all with --yes"))
         }
         _ => Ok(()),
     }
+}
+
+/// Fails if deleting `wanted` would free another user's key, unless it is that job's id. Each user has keys of its own.
+async fn check_own(history: &History<'_>, query: &JobQuery, wanted: &str) -> Result<(), Failure> {
+    if ![&query.key, &query.name]
+        .iter()
+        .any(|it| it.as_deref() == Some(wanted))
+    {
+        return Ok(());
+    }
+    let mut count = JobSelection::new(query, BulkAction::Delete).dry_run();
+    apply(history, &mut count).await?;
+    if count.of_other_users() == 0 {
+        return Ok(());
+    }
+    let message = format!(
+        "{} is another user's job, which could then run again",
+        escaped(wanted)
+    );
+    let failure = Failure::new(Exit::SaidNo, "delete", "ambiguous", message);
+    Err(failure.hint("to delete it anyway, pass --yes; nothing was changed"))
 }
 
 /// Counts the jobs of a selection and asks for consent. Returns the selection of only those.

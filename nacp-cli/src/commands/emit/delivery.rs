@@ -335,7 +335,15 @@ impl<'a> Delivery<'a> {
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} emitted, {} delivered", self.emitted, self.delivered)?;
+        write!(f, "{} emitted", self.emitted)?;
+        // Otherwise "3 emitted, 3 delivered" would seem to say that nothing is missing.
+        match self.delivered + self.unconfirmed {
+            copies if copies > self.emitted && self.unconfirmed > 0 => {
+                write!(f, "; of {copies} copies for subscribers, ")?;
+            }
+            _ => f.write_str(", ")?,
+        }
+        write!(f, "{} delivered", self.delivered)?;
         match self.unconfirmed {
             0 => Ok(()),
             unconfirmed => write!(f, ", {unconfirmed} unconfirmed"),

@@ -26,11 +26,15 @@ pub(super) struct Review {
     open: Vec<String>,
     pub(super) unsuccessful: u64,
     pub(super) missing: u64,
+    /// The successes that have lost their results.
+    pub(super) evicted: u64,
 }
 
 #[derive(Deserialize)]
 struct Located {
     jobs: Vec<Holding>,
+    #[serde(default)]
+    evicted: u64,
 }
 
 #[derive(Deserialize)]
@@ -64,6 +68,7 @@ impl Roster {
             open: Vec::new(),
             unsuccessful: 0,
             missing: 0,
+            evicted: 0,
         })
     }
 }
@@ -92,7 +97,8 @@ impl Review {
                 json!({"name": name, "keys": self.open}),
             );
             let locate = async || node.request(&history.app, "NApp.locate", &argument).await;
-            let Located { jobs } = history.persist(locate).await?;
+            let Located { jobs, evicted } = history.persist(locate).await?;
+            self.evicted = self.evicted.saturating_add(evicted);
             if jobs.len() != self.open.len() {
                 let message = "the hub's response does not match the keys";
                 return Err(Failure::new(

@@ -119,7 +119,7 @@ impl<'a> Awaited<'a> {
         }
     }
 
-    /// Fails unless each of the command's jobs is known to have succeeded, and no other has failed.
+    /// Fails unless each of the command's jobs has its result at the hub, and no other has failed.
     pub(super) fn check(&self, counts: &Counts, notes: Notes) -> Result<(), Failure> {
         let batch = escaped(self.batch);
         let (missing, unsuccessful) = match &self.own {
@@ -141,6 +141,17 @@ impl<'a> Awaited<'a> {
             );
             return Err(Failure::new(Exit::SaidNo, "submit", OUTCOME_LOST, message)
                 .hint("repeating the command runs those jobs again"));
+        }
+        if let Some(evicted @ 1..) = self.own.as_ref().map(|own| own.evicted) {
+            let message = format!(
+                "{} succeeded, but the hub has evicted the results",
+                jobs(evicted)
+            );
+            let failure = Failure::new(Exit::SaidNo, "submit", OUTCOME_LOST, message);
+            return Err(failure.hint(format!(
+                "raise the hub's max-results or max-result-bytes; to run those jobs again, first free their keys, \
+                 as `nacp-cli delete --batch {batch}` does for all of the batch"
+            )));
         }
         if self.lost_errors[1] > 0 {
             notes.warning(format_args!("batch {batch} has lost {} that had not succeeded, so --after it fails until those are submitted again", jobs(self.lost_errors[1])));

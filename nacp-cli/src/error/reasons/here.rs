@@ -107,9 +107,9 @@ pub(super) const HERE: &[Known] = &[
     Known {
         word: "outcome-lost",
         met: Met::Here,
-        meaning: "The outcomes of some jobs have expired, were deleted or are missing from the store.",
+        meaning: "The outcomes of some jobs have expired, were evicted or deleted, or are missing from the store.",
         heals: "Not by itself.",
-        advice: "submit those jobs again; check the hub's keep-results and its limits on results",
+        advice: "submit those jobs again, after `nacp-cli delete` if they were evicted; check the hub's keep-results and its limits on results",
     },
     Known {
         word: "already-finished",

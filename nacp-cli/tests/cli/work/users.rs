@@ -115,6 +115,28 @@ fn a_user_lists_and_aborts_only_its_own_jobs() {
 }
 
 #[test]
+fn an_operator_deletes_another_users_job_only_by_its_id_or_with_yes() {
+    let farm = Farm::new();
+    let more =
+        "hub = { store = 's.redb', jobs.train = {} }\napps.'*'.run = '*'\napps.bob.control = '*'";
+    let (_hub, address) = service(&farm, "hub", more);
+    let [ann, bob] =
+        ["ann", "bob"].map(|it| format!("-t hub@{address} --auth-file secret --as {it}"));
+    for (key, user) in [("own", &bob), ("k", &ann), ("l", &ann)] {
+        farm.ok(&format!("call train 1 --job-key {key} --detach {user}"));
+        farm.ok(&format!("abort {key} {user}"));
+    }
+    let refused = farm.run(&format!("delete k {bob}"));
+    assert_fails(&refused, 1, "k is another user's job");
+    let newest = farm.run(&format!("jobs --all --json {bob}")).json();
+    let id = newest["jobs"][0]["id"].as_str().unwrap();
+    for (job, key) in [("own", "own"), ("k --yes", "k"), (id, "l")] {
+        let deleted = farm.ok(&format!("delete {job} {bob}"));
+        assert_eq!(deleted, format!("deleted train {key}\n"));
+    }
+}
+
+#[test]
 fn a_random_id_that_is_its_own_user_runs_jobs_but_leaves_none_under_a_key() {
     let farm = Farm::new();
     let store = JobStore::open(farm.path("embedded.redb")).unwrap();

@@ -92,6 +92,8 @@ pub(super) struct Call {
     /// its last messages are handled.
     pub(super) is_native: bool,
     pub(super) instance: Option<Instance>,
+    /// Whether a foreign app has been online as the worker since the request was made.
+    has_met_foreign: bool,
 
     // What the earlier requests have left.
     /// The first request that may have started the job.
@@ -140,6 +142,7 @@ impl Call {
             form: Form::Own,
             status: Status::default(),
             is_native: false,
+            has_met_foreign: false,
             instance: None,
             first: None,
             retry: 0,
@@ -170,6 +173,16 @@ impl Call {
     /// Returns whether the link must not replay the request to another instance of the worker, under any overflow policy.
     pub(super) fn is_at_most_once(&self) -> bool {
         self.is_dispatched() && self.repeat == Repeat::Unsafe
+    }
+
+    /// Returns whether the key does not make it safe to repeat the present request, because a foreign worker ignores keys
+    /// (specification, 15.3.9). A join or an abort starts nothing.
+    pub(super) fn is_key_ignored(&self) -> bool {
+        self.has_met_foreign
+            && self.has_key()
+            && !self.submission.is_idempotent
+            && !self.submission.is_join()
+            && self.abort.is_none()
     }
 
     pub(super) const fn worker(&self) -> &AppId {
@@ -246,6 +259,7 @@ impl Call {
         } else if self.repeat == Repeat::Idempotent {
             io.node.set_idempotent(&request.to, &sent.0);
         }
+        self.has_met_foreign = false;
         self.signals.forget_delivered();
         self.parts.begin(self.has_key(), self.first.is_some());
         self.first.get_or_insert_with(|| sent.0.clone());
@@ -322,6 +336,7 @@ impl Call {
         if self.state.has_worker() && !is_away {
             (self.is_native, self.instance) =
                 (io.is_native(self.worker()), io.instance(self.worker()));
+            self.has_met_foreign |= !self.is_native;
         }
         let limit = self.submission.max_away.filter(|_| is_away);
         self.deadlines.away =

@@ -29,10 +29,13 @@ impl Call {
         }
     }
 
-    pub(super) fn intent(&self, request: &MessageId) -> Intent {
+    pub(super) fn intent(&self, request: &MessageId, ending: Ending) -> Intent {
         let mut intent = self.first_intent();
         let is_first = self.first.as_ref() == Some(request) && self.form.mode().is_none();
-        if self.has_key() && !is_first {
+        if self.is_key_ignored() && ending.started != Started::No && ending.cause < Cause::Succeeded
+        {
+            intent.repeat = Repeat::Unsafe;
+        } else if self.has_key() && !is_first {
             intent.repeat = Repeat::Resubmitted;
         }
         intent

@@ -29,8 +29,8 @@ impl Caller {
         let Some((request, _)) = call.request.take() else {
             return;
         };
-        let intent = call.intent(&request);
         let mut ending = call.ending(&settlement, evidence);
+        let intent = call.intent(&request, ending);
         call.record_end(io, ending, evidence);
         if let Settlement::Answered(Answered { response, .. }) = &settlement {
             if let Some(error) = call.unsupported(io, response, ending) {

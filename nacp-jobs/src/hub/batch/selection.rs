@@ -113,6 +113,7 @@ impl JobSelection {
         confirmed.request.is_dry_run = false;
         let totals = &mut confirmed.totals;
         (totals.applied, totals.skipped, totals.shared) = (0, 0, 0);
+        totals.of_other_users = 0;
         confirmed.next_part();
         Ok(confirmed)
     }
@@ -132,6 +133,11 @@ impl JobSelection {
     /// has them too.
     pub const fn shared(&self) -> u64 {
         self.totals.shared
+    }
+
+    /// Returns how many of the [applied](Self::applied) jobs belong to other users, whose keys an operator's query matches too.
+    pub const fn of_other_users(&self) -> u64 {
+        self.totals.of_other_users
     }
 
     /// Returns how many jobs this app can see or count, but may not change.
@@ -169,6 +175,7 @@ impl JobSelection {
         totals.is_unknown_name |= step.is_unknown_name;
         totals.is_unknown_batch |= step.is_unknown_batch;
         totals.shared = totals.shared.saturating_add(step.shared);
+        totals.of_other_users = totals.of_other_users.saturating_add(step.of_other_users);
         self.counted
             .extend(step.counted.filter(|_| self.total.is_none()));
         self.request.range = step.range;

@@ -1,18 +1,19 @@
 //! A hub's evicted keys (specification, 15.3.14).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use nacp_proto::AppId;
 
 use super::Ledger;
-use crate::hub::catalog::{Job, Remnant};
+use crate::hub::catalog::{Job, MAX_SCANNED, Remnant};
 use crate::hub::clock::millis;
 use crate::hub::storage::format::Evicted;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::owner::access;
 use crate::owner::evicted::EvictedKey;
-use crate::wire::history::{JobQuery, JobStage};
+use crate::wire::history::JobQuery;
 
 impl Ledger {
     pub(in crate::hub) const fn forgotten_keys(&self) -> u64 {
@@ -63,7 +64,13 @@ impl Ledger {
             self.last_batches = remnant.batches;
         }
         remnant.batches = Arc::clone(&self.last_batches);
+        if let Some(replaced) = self.evicted.get(&key) {
+            self.evicted_by_job.remove(&replaced.job);
+        }
+        let key = self.evicted.intern(key);
+        self.evicted_by_job.insert(remnant.job, key.clone());
         if let Some((_, displaced)) = self.evicted.insert(key, expiry, remnant) {
+            self.evicted_by_job.remove(&displaced.job);
             self.store.delete_evicted(displaced.job);
         }
     }
@@ -74,22 +81,35 @@ impl Ledger {
         due.map(|(_, key)| self.delete_key(&key)).is_some()
     }
 
-    /// Returns the keys that match a query, and that an app may delete.
-    pub(in crate::hub) fn deletable_keys(
+    /// Returns the jobs in a range whose evicted keys one step looks at, and one more if it cannot be the last.
+    pub(in crate::hub) fn evicted_jobs(&self, query: &JobQuery, range: Range<JobId>) -> Vec<JobId> {
+        let Some(key) = &query.key else {
+            let jobs = self.evicted_by_job.range(range).map(|(job, _)| *job);
+            return jobs.take(MAX_SCANNED + 1).collect();
+        };
+        let jobs = self.evicted.with_key(key).map(|(_, remnant)| remnant.job);
+        let mut jobs = Vec::from_iter(jobs.filter(|job| range.contains(job)));
+        jobs.sort_unstable();
+        jobs
+    }
+
+    /// Returns a job's evicted key if that matches a query, and an app may delete it.
+    pub(in crate::hub) fn deletable_key(
         &self,
         io: &Io,
         app: &AppId,
         query: &JobQuery,
-    ) -> impl Iterator<Item = (EvictedKey, &Remnant)> {
-        let can_match = query.id.is_none() && query.stages.contains(&JobStage::Succeeded);
-        let (name, key) = (query.name.as_deref(), query.key.as_deref());
-        let keys = can_match.then(|| self.evicted.deletable(io, app, name, key));
-        let (keys, now) = (keys.into_iter().flatten(), self.clock.date(io.now));
-        keys.filter(move |(_, remnant)| remnant.matches(query, now))
+        job: JobId,
+    ) -> Option<EvictedKey> {
+        let key = self.evicted_by_job.get(&job)?;
+        let remnant = self.evicted.get(key)?;
+        let is_match = remnant.matches(query, self.clock.date(io.now));
+        (is_match && key.is_deletable(io, app, query)).then(|| key.clone())
     }
 
     pub(in crate::hub) fn delete_key(&mut self, key: &EvictedKey) {
         if let Some(remnant) = self.evicted.remove(key) {
+            self.evicted_by_job.remove(&remnant.job);
             self.store.delete_evicted(remnant.job);
         }
     }

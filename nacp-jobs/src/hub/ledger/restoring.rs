@@ -54,6 +54,7 @@ impl Ledger {
             deferred: Deferred::default(),
             evictions: Evictions::default(),
             evicted: EvictedKeys::new(MAX_PER_SHARE),
+            evicted_by_job: BTreeMap::new(),
             last_batches: Arc::default(),
             is_closed: false,
             store,

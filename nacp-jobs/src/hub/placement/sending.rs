@@ -4,7 +4,6 @@ use nacp_link::{Refused, Request};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
 
 use super::{Placement, Sent};
-use crate::decision::is_transient;
 use crate::effect::mailbox::Mailbox;
 use crate::hub::attempts::{Channel, Kind};
 use crate::hub::ledger::Ledger;
@@ -156,16 +155,9 @@ impl Placement {
         while (*is_accepted || is_plain)
             && let Some(signal) = mailbox.front()
         {
-            let sent = io.send(Purpose::Hub(HubPurpose::Signal(id)), |node, now, token| {
+            io.send(Purpose::Hub(HubPurpose::Signal(id)), |node, now, token| {
                 node.signal(now, &attempt.worker, &request.0, signal, Some(token))
-            });
-            match sent {
-                Ok(_) => {}
-                Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
-                    tracing::warn!(worker = %attempt.worker, %reason, "dropping input that the worker cannot receive")
-                }
-                Err(refused) => return Err(refused),
-            }
+            })?;
             mailbox.pop();
         }
         Ok(())

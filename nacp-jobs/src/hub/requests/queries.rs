@@ -180,7 +180,7 @@ impl Hub {
         Locate { name, keys, .. }: &Locate,
         request: &RunningId,
     ) -> Result<(), Unread> {
-        let (mut jobs, mut unread) = (Vec::new(), Vec::new());
+        let (mut jobs, mut unread, mut evicted) = (Vec::new(), Vec::new(), 0);
         for key in keys.iter().take(wire::MAX_LOCATE) {
             let key = access::scoped(io, app, name.clone(), key.clone());
             let allows =
@@ -191,6 +191,7 @@ impl Hub {
                 && allows(&key, Some(app))
             {
                 jobs.push(Holding::Succeeded);
+                evicted += 1;
                 continue;
             }
             let id = match found {
@@ -221,6 +222,7 @@ impl Hub {
             Answer::ok(wire::encode(&Located {
                 is_accepting,
                 jobs,
+                evicted,
                 free: None,
             })),
         );

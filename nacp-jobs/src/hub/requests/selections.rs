@@ -15,14 +15,17 @@ use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::hub::rights::{check_priority, is_countable, may_manage};
 use crate::io::Io;
-use crate::owner::argument;
 use crate::owner::record::Verdict;
+use crate::owner::{argument, scope};
 use crate::wire::history::{JobQuery, JobStage};
-use crate::wire::{Action, Counted, Select, Selected};
+use crate::wire::{Action, Counted, MAX_COUNTED, Select, Selected};
 use candidates::Candidate;
 
 /// The most jobs changed in one step.
 const MAX_APPLIED: u64 = 1000;
+
+// A hub must be able to read what a step has counted.
+const _: () = assert!(MAX_SCANNED <= MAX_COUNTED);
 
 impl Hub {
     pub(super) fn select_step(
@@ -81,6 +84,7 @@ impl Hub {
         }
         (step.applied > 0).then(|| Selected {
             applied: step.applied,
+            of_other_users: step.of_other_users,
             range: Some(candidates::range(&self.ledger, select)),
             ..Selected::default()
         })
@@ -181,6 +185,7 @@ impl Hub {
             check_priority(io, app, &record.name, priority)?;
         }
         let priority = select.priority.unwrap_or(0);
+        let is_of_another_user = !scope::is_reached(io, app, record.scope.as_ref());
         match select.action {
             _ if select.is_dry_run => self.counted(step).jobs.push(id.0),
             Action::Retry => {
@@ -195,6 +200,7 @@ impl Hub {
             Action::Prioritize => self.set_priority(id, priority),
         }
         step.applied += 1;
+        step.of_other_users += u64::from(is_of_another_user);
         Ok(())
     }
 

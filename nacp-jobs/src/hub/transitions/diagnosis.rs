@@ -47,6 +47,12 @@ impl Hub {
         self.give_up(io, id, Cause::Failed, &error);
     }
 
+    /// Fails a job whose input its worker cannot receive. The sender has had its confirmation, and a retry would run without that input.
+    pub(in crate::hub) fn fail_oversized_input(&mut self, io: &mut Io, id: JobId) {
+        let error = "an input exceeds the worker's `max_message_bytes`: retry the job, and send smaller ones";
+        self.give_up(io, id, Cause::Hopeless, error);
+    }
+
     fn handle_attempt_response(
         &mut self,
         io: &mut Io,

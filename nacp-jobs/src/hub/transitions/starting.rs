@@ -1,6 +1,6 @@
 //! Starts and re-attaches attempts (specification, 16.3).
 
-use nacp_link::{Answer, Refused};
+use nacp_link::{Answer, Refused, Undelivered};
 use nacp_proto::{AppId, Payload, Text};
 
 use crate::decision::is_transient;
@@ -116,6 +116,11 @@ impl Hub {
         if sent.is_some() {
             self.placement.repeat_controls(&self.ledger, id);
         }
-        self.placement.send_signals(io, id, is_plain)
+        let sent = self.placement.send_signals(io, id, is_plain);
+        if sent == Err(Undelivered::TooLarge.into()) {
+            self.fail_oversized_input(io, id);
+            return Ok(());
+        }
+        sent
     }
 }

@@ -315,7 +315,7 @@ impl Worker {
                 .take(wire::MAX_LOCATE)
                 .map(holding)
                 .collect(),
-            free: None,
+            ..Located::default()
         }
     }
 }

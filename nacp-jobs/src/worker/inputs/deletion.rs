@@ -48,25 +48,30 @@ impl Worker {
     ) {
         let found = self.outcomes.deletable(io, app, &deletion.query);
         let count = found.0.len() + found.1.len();
+        let applied = Answer::ok(encode(&Selected {
+            applied: count as u64,
+            of_other_users: self.outcomes.count_of_others(io, app, &found) as u64,
+            ..Selected::default()
+        }));
         if deletion.is_dry_run || count == 0 {
-            return operator.respond(io, applied(count));
+            return operator.respond(io, applied);
         }
         let (job, key) = (deletion.name(), deletion.query.key.as_deref());
         tracing::info!(job, key, jobs = count, by = %app, "deleting a key");
         self.outcomes.delete(io, found, &self.jobs, &mut self.store);
         if !self.store.is_open() {
-            return operator.respond(io, applied(count));
+            return operator.respond(io, applied);
         }
         let id = JobId(io.next_id());
-        self.deletions.insert(id, (operator, count));
+        self.deletions.insert(id, (operator, applied));
         self.store.await_deletion(id);
     }
 
     /// Responds to a deletion once its write has ended.
     pub(super) fn complete_deletion(&mut self, io: &mut Io, id: JobId, written: Result<(), &str>) {
-        if let Some((operator, count)) = self.deletions.remove(&id) {
+        if let Some((operator, applied)) = self.deletions.remove(&id) {
             let answer = match written {
-                Ok(()) => applied(count),
+                Ok(()) => applied,
                 Err(error) => {
                     let error = format!("the deletion has not been stored yet: {error}");
                     Failure::of_store(error).failed()
@@ -75,11 +80,4 @@ impl Worker {
             operator.respond(io, answer);
         }
     }
-}
-
-fn applied(count: usize) -> Answer {
-    Answer::ok(encode(&Selected {
-        applied: count as u64,
-        ..Selected::default()
-    }))
 }

@@ -3,8 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use nacp_jobs::{BulkAction, HubConfig, JobOptions, JobQuery, JobSelection, wire};
+use ciborium::cbor;
+use nacp_jobs::{BulkAction, Failure, HubConfig, JobOptions, JobQuery, JobSelection, wire};
 use nacp_link::Answer;
+use nacp_proto::Payload;
 use serde::Deserialize;
 
 use super::retention::in_batch;
@@ -124,5 +126,53 @@ fn a_deletion_takes_evicted_keys_in_steps_and_a_confirmed_one_only_those_counted
             .iter()
             .map(|it| it.iter().filter(|(key, _)| key.starts_with(b"HQ")).count());
         assert_eq!(keys.max(), Some(1000));
+    }
+}
+
+#[test]
+fn a_step_of_a_deletion_looks_at_no_more_than_10_000_evicted_keys() {
+    type Stored = ((String, String, [u32; 2]), u64, u64, Vec<String>);
+    let mut hub = succeeded(0..1, None);
+    hub.submit_aborted("june", 1..10_000);
+    hub.apply(
+        &query(|it| it.stages = vec![nacp_jobs::JobStage::Aborted]),
+        BulkAction::Delete,
+    );
+    hub.run_batch("july", 10_000..10_002);
+    hub.limit_results(0);
+    // Running so many jobs would take minutes, so their numbers get copies of the first key, with other hashes.
+    let first = Payload::from_cbor(hub.store[&hub.keys(b"HQ")[0]].clone()).unwrap();
+    let mut stored: Stored = first.decode().unwrap();
+    for job in 2..=10_000_u32 {
+        stored.0.2 = [0, job];
+        let key = [&b"HQ"[..], &u64::from(job).to_be_bytes()].concat();
+        hub.store.insert(key, encode(&stored).as_cbor().to_vec());
+    }
+    hub.restart();
+    let july = query(|it| it.batch = Some("july".into()));
+    let (mut selection, mut totals) = (JobSelection::new(&july, BulkAction::Delete), Vec::new());
+    while let Some(request) = selection.next_request() {
+        let answer = hub.call(wire::SELECT, &request);
+        selection.handle_response(answer.result().unwrap()).unwrap();
+        totals.push(selection.applied());
+    }
+    assert_eq!(totals, [0, 2]);
+}
+
+#[test]
+fn a_list_of_more_jobs_than_a_step_can_count_is_refused() {
+    let mut hub = succeeded(0..1, None);
+    for list in ["jobs", "shared"] {
+        for (length, is_refused) in [(10_000, false), (10_001, true)] {
+            let of = |name| vec![1; if name == list { length } else { 0 }];
+            let select = cbor!({
+                "query" => {},
+                "action" => "delete",
+                "counted" => { "run" => 0, "jobs" => of("jobs"), "shared" => of("shared") },
+            });
+            let answer = hub.call(wire::SELECT, &encode(&select.unwrap()));
+            let error = answer.payload().decode::<Failure>().unwrap().error;
+            assert_eq!(error.contains("at most 10000 jobs"), is_refused, "{error}");
+        }
     }
 }

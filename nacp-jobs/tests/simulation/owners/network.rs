@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use ciborium::Value;
 use nacp_jobs::{
-    CallId, Effect, Endpoint, Failure, HubConfig, JobInfo, Outcome, RunId, Submission,
+    CallId, Effect, Endpoint, Failure, HubConfig, JobInfo, JobOptions, Outcome, RunId, Submission,
 };
 use nacp_link::{
     Admittance, Answer, Config, Event, Node, Origin, PeerId, Request, Role, Settlement, Source,
@@ -30,6 +30,10 @@ const NUMBER: &str = "number";
 
 pub(super) struct Network {
     pub(super) is_hub: bool,
+    /// Whether the server evicts every outcome, from its next start.
+    pub(super) evicts: bool,
+    /// Whether it has rights and no policy, so that every app is the local user.
+    pub(super) is_local: bool,
     has_gateway: bool,
     is_upgraded: bool,
     hosts: BTreeMap<usize, Host>,
@@ -73,6 +77,8 @@ impl Network {
     pub(super) fn new(is_hub: bool, has_gateway: bool) -> Self {
         Self {
             is_hub,
+            evicts: false,
+            is_local: false,
             has_gateway,
             is_upgraded: false,
             hosts: BTreeMap::new(),
@@ -132,8 +138,12 @@ impl Network {
             seed,
         )
         .unwrap();
+        let mut jobs = nacp_jobs::Config::default();
+        if self.evicts {
+            jobs.max_results = 0;
+        }
         let process = Host {
-            endpoint: Endpoint::new(node, nacp_jobs::Config::default(), self.now, self.date),
+            endpoint: Endpoint::new(node, jobs, self.now, self.date),
             target: host,
             sockets: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -164,12 +174,13 @@ impl Network {
     pub(super) fn restart_server(&mut self) {
         (self.hosts, self.runs) = Default::default();
         let (now, date, store) = (self.now, self.date, self.store.clone());
-        let admittance = if self.is_upgraded {
+        let admittance = if self.is_upgraded && !self.is_local {
             Admittance::Ask
         } else {
             Admittance::All
         };
         let (is_hub, has_gateway, is_upgraded) = (self.is_hub, self.has_gateway, self.is_upgraded);
+        let evicts = self.evicts;
         let rights = |user: &AppId, wish: Wish<'_>| {
             !matches!(wish, Wish::Steer(_)) || user.as_str() == "user:root"
         };
@@ -189,6 +200,9 @@ impl Network {
             }
             let mut config = HubConfig::new([JOB]);
             (config.lease, config.max_losses) = (Duration::from_millis(400), u32::MAX);
+            if evicts {
+                config.max_results = 0;
+            }
             server.start_hub(now, date, config, index);
             let events = vec![Entry {
                 name: JOB.into(),
@@ -238,14 +252,23 @@ impl Network {
     }
 
     pub(super) fn submit(&mut self, app: usize, number: u64, key: &str) {
+        self.submit_with(app, number, key, None);
+    }
+
+    pub(super) fn submit_with(
+        &mut self,
+        app: usize,
+        number: u64,
+        key: &str,
+        options: Option<JobOptions>,
+    ) {
         let mut request = Self::request(RequestKind::Event, JOB, Payload::null());
         request.key = Some(key.to_owned().into());
         request.headers = Headers::from([(NUMBER.to_owned(), number.to_string())]);
         let host = self.hosts.get_mut(&app).unwrap();
-        let call = host
-            .endpoint
-            .submit(self.now, &Submission::new(request))
-            .unwrap();
+        let mut submission = Submission::new(request);
+        submission.options = options.map(Into::into);
+        let call = host.endpoint.submit(self.now, &submission).unwrap();
         host.calls.insert(call, number);
         self.run();
     }
@@ -287,6 +310,10 @@ impl Network {
             true => failure.failed(),
             false => Answer::ok(Payload::new(&number).unwrap()),
         };
+        self.end(number, answer);
+    }
+
+    pub(super) fn end(&mut self, number: u64, answer: Answer) {
         let host = self
             .hosts
             .get_mut(if self.is_hub { &WORKER } else { &SERVER })

@@ -194,7 +194,10 @@ impl Group {
             return;
         };
         let is_given_up = worker.presence == Presence::Expired && cx.caller.is_aborted(id);
-        if !task.may_repeat() || (worker.keeps(task) && !is_given_up) {
+        if !task.may_repeat()
+            || cx.caller.is_key_ignored(id)
+            || (worker.keeps(task) && !is_given_up)
+        {
             return;
         }
         tracing::warn!(name = %self.name, key = task.key.as_deref(), worker = %app, "failing over from an unreachable worker");

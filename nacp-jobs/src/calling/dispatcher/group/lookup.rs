@@ -167,8 +167,7 @@ pub(super) fn read(settlement: &Settlement) -> Option<Located> {
         let is_overloaded = Failure::read(&answered.response.payload).is_unavailable;
         (!is_overloaded).then(|| Located {
             is_accepting: true,
-            jobs: Vec::new(),
-            free: None,
+            ..Located::default()
         })
     })
 }

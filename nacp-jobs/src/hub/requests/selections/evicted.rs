@@ -1,14 +1,15 @@
 //! The second pass of a deletion, which frees evicted keys (specification, 16.8.5).
 
-use hashbrown::HashSet;
 use nacp_proto::AppId;
 
 use super::MAX_APPLIED;
 use super::candidates::{self, SECOND_PASS};
 use crate::hub::Hub;
 use crate::hub::catalog::MAX_SCANNED;
+use crate::ids::JobId;
 use crate::io::Io;
-use crate::wire::history::JobQuery;
+use crate::owner::scope;
+use crate::wire::history::{JobQuery, JobStage};
 use crate::wire::{Select, Selected};
 
 impl Hub {
@@ -21,37 +22,39 @@ impl Hub {
         query: &JobQuery,
         step: &mut Selected,
     ) {
+        if query.id.is_some() || !query.stages.contains(&JobStage::Succeeded) {
+            return;
+        }
         let [from, to] = candidates::range(&self.ledger, select);
-        let numbers = from.saturating_sub(SECOND_PASS)..to % SECOND_PASS;
-        let counted = select.counted.as_ref();
-        let counted = counted.map(|it| it.jobs.iter().collect::<HashSet<_>>());
-        let is_selected = |job: &u64| match &counted {
-            Some(counted) => counted.contains(job),
-            None => numbers.contains(job),
+        let (first, end) = (from.saturating_sub(SECOND_PASS), to % SECOND_PASS);
+        let jobs = match &select.counted {
+            Some(counted) => counted.jobs.iter().copied().map(JobId).collect(),
+            None => self
+                .ledger
+                .evicted_jobs(query, JobId(first)..JobId(end.max(first))),
         };
-        let keys = self.ledger.deletable_keys(io, app, query);
-        let keys = keys.map(|(key, remnant)| (remnant.job.0, key));
-        let mut keys: Vec<_> = keys.filter(|(job, _)| is_selected(job)).collect();
         let most = match select.is_dry_run {
             true => MAX_SCANNED as u64,
             false => MAX_APPLIED,
         };
-        let room = most.saturating_sub(step.applied + step.shared) as usize;
-        if keys.len() > room {
-            let (_, (next, _), _) = keys.select_nth_unstable_by_key(room, |(job, _)| *job);
-            step.range = Some(match counted {
-                Some(_) => [to, to],
-                None => [*next, numbers.end].map(|it| it.saturating_add(SECOND_PASS)),
-            });
-            keys.truncate(room);
-        }
-        keys.sort_unstable_by_key(|(job, _)| *job);
-        for (job, key) in keys {
+        for (scanned, job) in jobs.into_iter().enumerate() {
+            let key = self.ledger.deletable_key(io, app, query, job);
+            if scanned == MAX_SCANNED || (key.is_some() && step.applied + step.shared >= most) {
+                step.range = Some(match select.counted {
+                    Some(_) => [to, to],
+                    None => [job.0, end].map(|it| it.saturating_add(SECOND_PASS)),
+                });
+                return;
+            }
+            let Some(key) = key else {
+                continue;
+            };
             match select.is_dry_run {
-                true => self.counted(step).jobs.push(job),
+                true => self.counted(step).jobs.push(job.0),
                 false => self.ledger.delete_key(&key),
             }
             step.applied += 1;
+            step.of_other_users += u64::from(!scope::is_reached(io, app, key.scope()));
         }
     }
 }
