@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import contextlib
 import math
 import os
+import threading
 import time
 import weakref
 from collections import deque
@@ -137,6 +139,14 @@ class Losses:
             _exit_status.fail()
 
     def __del__(self) -> None:
+        if not self._is_due:
+            return
+        # A collection can interrupt any coroutine, whose event loop must not wait for a peer. The interpreter joins the thread.
+        with contextlib.suppress(RuntimeError):
+            asyncio.get_running_loop()
+            _ALL.discard(self)
+            threading.Thread(target=self.finish, name="nacp-close", daemon=False).start()
+            return
         self.finish()
 
 

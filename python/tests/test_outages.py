@@ -3,6 +3,7 @@
 import inspect
 import math
 import shutil
+import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -231,6 +232,31 @@ def test_a_job_that_was_never_accepted_fails_its_caller_however_that_ends(farm, 
     remote.freeze()
     for text in errors(started, STATUSES, "echo", SHORT):
         assert text.count("1 jobs were not accepted, and may be lost: echo (no response)") == 1, text
+
+
+def test_a_client_that_is_collected_in_an_event_loop_does_not_block_it(farm, remote):
+    script = """
+import asyncio, gc, sys, nacp, nacp.aio
+nacp._losses._ACCEPTING = 3600
+async def main():
+    hub = await nacp.aio.connect(sys.argv[1])
+    print(flush=True)
+    await hub.run(input())
+    del hub
+    while nacp._losses._ALL:
+        await asyncio.sleep(0.01)
+        gc.collect()
+    print("collected", flush=True)
+asyncio.run(main())
+"""
+    callers = {name: farm.python(script, remote.address, stdin=subprocess.PIPE) for name in ["echo", "typo"]}
+    assert [it.stdout.readline() for it in callers.values()] == ["\n"] * 2
+    remote.freeze()
+    for name, caller in callers.items():
+        print(name, file=caller.stdin, flush=True)
+        assert caller.stdout.readline() == "collected\n"
+    remote.process.send_signal(signal.SIGCONT)
+    assert [it.wait(PATIENCE) for it in callers.values()] == [0, 120]
 
 
 def test_a_failed_exit_status_still_lets_the_script_clean_up(farm, remote):
