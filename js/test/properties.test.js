@@ -158,7 +158,12 @@ const fill = (unit) => unit.repeat(SIZE / unit.length);
 for (const [shape, run] of Object.entries({
   "a big integer": (unit) => roundTrip(BigInt(`0x${fill(Buffer.from(unit).toString("hex"))}`)),
   "a wide map": (unit) => roundTrip(new Map(range(SIZE / 16).map((n) => [`${unit}${n}`, n]))),
-  "maps nested in keys": (unit) => roundTrip(range(100).reduce((key) => new Map([[key, '"']]), fill(unit))),
+  // Each of these is sent with a tag, which is a level of its own.
+  "maps nested in keys": (unit) => roundTrip(range(64).reduce((key) => new Map([[key, '"']]), fill(unit))),
+  "untagged maps nested in keys": (unit) => {
+    const value = decode(Buffer.concat([Buffer.alloc(100, 0xa1), encode(fill(unit)), ...range(100).map(() => encode('"'))]));
+    return [digest(value), print(value)];
+  },
   "a string in one-byte pieces": (unit) => decode(Buffer.from(`\x7f${fill(`a${unit[0]}`)}\xff`, "latin1")),
   "one-byte frames in reverse": () => reassemble(Buffer.concat([...frames(new Uint8Array(SIZE / 16), 33)].reverse()), SIZE),
   "a frame in tiny reads": () => reassemble(frames(new Uint8Array(SIZE), 2 * SIZE).next().value, 4),

@@ -22,14 +22,16 @@ async function sending(t, length, options, unsent = 0, info = undefined) {
     for (let n = 0; n < seconds; n++) await advance(1000);
     return wire.closed;
   };
-  return { wire, link, pass, connect };
+  // The connection to a foreign app stays open.
+  const stateAfter = (seconds) => pass(seconds).then(() => link.state);
+  return { wire, link, pass, stateAfter, connect };
 }
 
 test("a message that may be draining from socket buffers gets one ACK timeout for each MiB, up to 8, at a foreign app", async (t) => {
   for (const [length, seconds] of [[100, 10], [2.5 * MIB, 30], [10 * MIB, 80]]) {
     await t.test(`${length} bytes`, async (t) => {
-      const { pass } = await sending(t, length, {}, 0, {});
-      assert.deepEqual([await pass(seconds - 1), await pass(1)], [undefined, "ack-timeout"]);
+      const { stateAfter } = await sending(t, length, {}, 0, {});
+      assert.deepEqual([await stateAfter(seconds - 1), await stateAfter(1)], ["online", "offline"]);
     });
   }
 });
@@ -62,10 +64,10 @@ test("the replay of an upload that timed out does not rely on receipts", async (
 });
 
 test("an acknowledged transfer gives later messages no extra time", async (t) => {
-  const { wire, link, pass } = await sending(t, 5 * MIB, {}, 0, {});
+  const { wire, link, stateAfter } = await sending(t, 5 * MIB, {}, 0, {});
   ack(wire, requestsTo(wire, "store")[0].id);
   link.request("small").catch(() => {});
-  assert.deepEqual([await pass(9), await pass(1)], [undefined, "ack-timeout"]);
+  assert.deepEqual([await stateAfter(9), await stateAfter(1)], ["online", "offline"]);
 });
 
 test("no timeout ends a connection whose socket keeps taking waiting bytes", async (t) => {
