@@ -2,22 +2,23 @@
 
 #[cfg(feature = "http")]
 mod http;
+mod streamable;
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Once};
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, OriginalUri, Request};
-use axum::http::header::{ALLOW, SEC_WEBSOCKET_VERSION, UPGRADE};
-use axum::http::{Method, StatusCode, Version};
+use axum::http::header::{ALLOW, ORIGIN, SEC_WEBSOCKET_VERSION, UPGRADE};
+use axum::http::{HeaderMap, Method, StatusCode, Version};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::upgrade::downcast;
-use nacp_net::{Channel, SharedPort, TransportError, Upgrade};
+use nacp_net::{Channel, Sessions, SharedPort, TransportError, Upgrade};
 use tokio::net::TcpStream;
 
 #[cfg(feature = "http")]
@@ -25,6 +26,7 @@ pub use self::http::http;
 use crate::NApp;
 
 /// Returns a route on which clients connect to the app by WebSocket, over HTTP/1.1 or, with axum's feature `http2`, over HTTP/2.
+/// It also serves Streamable HTTP, for clients that dial `http://` or `https://`.
 ///
 /// ```
 /// use nacp::NApp;
@@ -47,14 +49,16 @@ use crate::NApp;
 ///
 /// The policy sees the request's headers, path and origin, and the client's address. That comes from `ConnectInfo<SocketAddr>`, or else
 /// from the socket of `axum::serve` under HTTP/1.1, or from `X-Forwarded-For` behind [`trusted_proxies`](crate::Builder::trusted_proxies). Without any
-/// address, guesses of a credential are not throttled, and the route logs one warning.
+/// address, guesses of a credential are not throttled, and the route logs one warning. Streamable HTTP has no socket of its own, so without
+/// `ConnectInfo` its clients share the address `0.0.0.0`, and one throttle.
 ///
 /// | Status | Request |
 /// | --- | --- |
 /// | 400 | is an invalid upgrade |
 /// | 403 | comes from a page of another site than its `Host` or `:authority`, and [`origins`](crate::Builder::origins) does not list that. A host on loopback also allows other ports there |
 /// | 403 | is not from this machine, and the app has no policy and does not [admit everybody](crate::Builder::admit_everybody) |
-/// | 426 | asks for no upgrade, or for another version of WebSocket than 13 |
+/// | 404, 409, 413, 415 | is a POST of Streamable HTTP to an unknown session, beside another, above 4 MiB, or of another media type |
+/// | 426 | asks for neither an upgrade nor a session, or for another version of WebSocket than 13 |
 /// | 503 | arrives after the app has terminated |
 ///
 /// A request is from this machine if its `ConnectInfo<SocketAddr>` and its `Host` are on loopback, and it has no header of a reverse
@@ -62,7 +66,8 @@ use crate::NApp;
 /// that its users visit, even on loopback.
 ///
 /// The route keeps the app alive. Run [`NApp::drain`] beside axum's graceful shutdown, not after it: that waits for every other
-/// response first, and over HTTP/2 also for the WebSockets.
+/// response first, and over HTTP/2 also for the WebSockets. Streamable HTTP works only while the server listens, so for its clients
+/// begin that shutdown after the drain.
 ///
 /// # Errors
 ///
@@ -70,8 +75,13 @@ use crate::NApp;
 pub fn route<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<MethodRouter<S>, Infallible> {
     let route = Route::new(app);
     let methods = MethodFilter::GET.or(MethodFilter::CONNECT);
-    Ok(on(methods, async move |request: Request| {
-        route.respond(request)
+    let methods = methods.or(MethodFilter::POST).or(MethodFilter::OPTIONS);
+    Ok(on(methods, async move |mut request: Request| {
+        restore_uri(&mut request);
+        match streamable::is_meant(&request) {
+            true => streamable::respond(&route, request).await,
+            false => route.upgrade(request),
+        }
     }))
 }
 
@@ -99,14 +109,17 @@ pub fn openapi<S: crate::typescript::Services>(base: &str) -> serde_json::Value 
 struct Route {
     app: NApp,
     port: SharedPort,
+    sessions: Sessions,
     /// Warns that the clients' addresses are unknown.
     warning: Once,
 }
 
 impl Route {
     fn new(app: &NApp) -> Arc<Self> {
+        let port = app.driver().options().exposure.sockets.shared_port();
         Arc::new(Self {
-            port: app.driver().options().exposure.sockets.shared_port(),
+            sessions: Sessions::new(&port),
+            port,
             app: app.clone(),
             warning: Once::new(),
         })
@@ -128,8 +141,28 @@ impl Route {
         checked.inspect_err(|why| self.app.driver().report_refusal(remote, why))
     }
 
-    fn respond(self: &Arc<Self>, mut request: Request) -> Response {
-        restore_uri(&mut request);
+    /// As [`check`](Self::check), for a request that a browser may send without its origin.
+    fn check_without_upgrade(
+        &self,
+        request: &Request,
+        remote: Option<SocketAddr>,
+    ) -> Result<Upgrade, TransportError> {
+        check_site(request.headers())
+            .inspect_err(|why| self.app.driver().report_refusal(remote, why))?;
+        self.check(request, remote)
+    }
+
+    /// Gives all clients of unknown address one, so that their guesses are still throttled.
+    fn remote_or_shared(&self, remote: Option<SocketAddr>) -> SocketAddr {
+        remote.unwrap_or_else(|| {
+            self.warning.call_once(|| {
+                tracing::warn!("the HTTP clients' addresses are unknown, so they share one throttle: provide `ConnectInfo<SocketAddr>`");
+            });
+            SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))
+        })
+    }
+
+    fn upgrade(self: &Arc<Self>, mut request: Request) -> Response {
         let (remote, driver) = (remote_of(&request), self.app.driver());
         let response = match nacp_transport_ws::respond(&request) {
             Ok(response) => response,
@@ -140,7 +173,7 @@ impl Route {
             Err(why) => return (StatusCode::FORBIDDEN, why.to_string()).into_response(),
         };
         if driver.has_ended() {
-            return (StatusCode::SERVICE_UNAVAILABLE, "the app has terminated").into_response();
+            return terminated();
         }
         let (route, stream) = (Arc::clone(self), hyper::upgrade::on(&mut request));
         driver.accept_upgraded(async move { route.finish(upgrade, stream).await });
@@ -182,11 +215,28 @@ fn remote_of(request: &Request) -> Option<SocketAddr> {
     Some(*remote)
 }
 
+/// A browser sends no `Origin` for an embedded object, whose page could learn from its `load` event that a job exists.
+fn check_site(headers: &HeaderMap) -> Result<(), TransportError> {
+    let site = headers.get("sec-fetch-site");
+    let is_foreign = site.is_some_and(|it| it == "cross-site" || it == "same-site");
+    match is_foreign && !headers.contains_key(ORIGIN) {
+        true => Err(TransportError::Io(io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            "another site has embedded or linked this address",
+        ))),
+        false => Ok(()),
+    }
+}
+
+fn terminated() -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, "the app has terminated").into_response()
+}
+
 /// Responds to an invalid upgrade as a listener does, so that one health check suits both (RFC 6455, section 4.4).
 fn refuse_upgrade(request: &Request, why: String) -> Response {
     let is_connect = request.method() == Method::CONNECT;
     if is_connect && request.version() < Version::HTTP_2 {
-        return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET,HEAD")]).into_response();
+        return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET,HEAD,POST")]).into_response();
     }
     let version = request.headers().get(SEC_WEBSOCKET_VERSION);
     let wants_upgrade = is_connect || request.headers().contains_key(UPGRADE);

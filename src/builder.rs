@@ -66,6 +66,7 @@ use store::Store;
 /// | `postgres` | `PostgresStore`, which stores a hub's jobs in PostgreSQL |
 /// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
+/// | `streamable-http` | dialling `http://` addresses, such as NASDK's; with `tls` also `https://` |
 /// | `deflate` | `Builder::compress`, for links that are slow or paid by the byte |
 /// | `axum` | `nacp::axum::route`, which serves the app on an axum server's port |
 /// | `schema` | JSON Schemas for handler arguments and results |

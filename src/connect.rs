@@ -54,9 +54,10 @@ impl Connect {
         self
     }
 
-    /// Sends HTTP headers with each WebSocket handshake, including those of reconnects. Other transports ignore them.
+    /// Sends HTTP headers with each WebSocket handshake and each request of Streamable HTTP, also after reconnects. Other transports
+    /// ignore them.
     ///
-    /// They count as credentials: over `ws://` beyond loopback the attempt fails with [`ConnectError::Exposed`], unless
+    /// They count as credentials: over `ws://` or `http://` beyond loopback the attempt fails with [`ConnectError::Exposed`], unless
     /// [`expose_auth`](crate::Builder::expose_auth) is set. For a token that expires, use [`http_headers_with`](Self::http_headers_with).
     ///
     /// ```

@@ -9,7 +9,7 @@ pub use nacp_net::{
     TargetError, Transport, TransportError,
 };
 #[cfg(feature = "ws")]
-pub use nacp_net::{HeaderError, Proxy, ProxyError, RequestHeaders};
+pub use nacp_net::{HeaderError, Proxy, ProxyError, RequestHeaders, StreamableHttpError};
 #[cfg(feature = "tls")]
 pub use nacp_net::{Tls, TlsError};
 pub use nacp_runtime::{Arrivals, CredentialError, Fabric, Reconnect};

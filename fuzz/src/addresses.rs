@@ -23,8 +23,8 @@ pub fn addresses(data: &[u8]) {
     if let Ok(target) = text.parse::<Target>() {
         assert!(target.addresses().iter().all(|it| !it.is_empty()));
         if let Ok(url) = target.address().parse::<SocketUrl>() {
-            let asks_for_tls = ["tls://", "wss://"].map(|it| text.starts_with(it));
-            assert!(url.is_encrypted() || asks_for_tls == [false; 2]);
+            let asks_for_tls = ["tls://", "wss://", "https://"].map(|it| text.starts_with(it));
+            assert!(url.is_encrypted() || asks_for_tls == [false; 3]);
         }
     }
 }

@@ -160,6 +160,12 @@ fn the_overview_and_the_version_describe_the_build() {
 }
 
 #[test]
+fn an_omitted_transport_names_the_install_command() {
+    let line = format!("probe http://{}", nacp_test_support::port::closed_port());
+    Folder::new().assert_needs(&line, "streamable-http", cfg!(feature = "streamable-http"));
+}
+
+#[test]
 fn an_omitted_flag_names_the_install_command() {
     // A folder is no store, so a whole build exits too.
     Folder::new().assert_needs("serve 127.0.0.1:0 --store .", "server", HAS_SERVER);

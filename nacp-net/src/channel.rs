@@ -29,7 +29,7 @@ pub struct Proof {
     pub certificate: Vec<AppId>,
     /// The user id of the peer process, on a Unix socket.
     pub user: Option<u32>,
-    /// The requested path and query, on a WebSocket. `Debug` omits the query, which may contain a token.
+    /// The requested path and query, on a WebSocket or over HTTP. `Debug` omits the query, which may contain a token.
     pub path: Option<String>,
     /// The `Origin` header that a browser sent, such as `https://example.org`.
     pub origin: Option<String>,

@@ -1,5 +1,7 @@
 #[cfg(feature = "ws")]
 mod proxy;
+#[cfg(feature = "ws")]
+mod streamable;
 #[cfg(feature = "tls")]
 mod tls;
 
@@ -11,6 +13,8 @@ use thiserror::Error;
 
 #[cfg(feature = "ws")]
 pub use self::proxy::ProxyError;
+#[cfg(feature = "ws")]
+pub use self::streamable::StreamableHttpError;
 #[cfg(feature = "tls")]
 pub use self::tls::TlsError;
 use crate::target::TargetError;
@@ -88,13 +92,22 @@ impl TransportError {
             return true;
         }
         #[cfg(feature = "ws")]
-        if let Self::Io(error) = self
-            && let Some(nacp_transport_ws::UpgradeError::Refused { status }) =
-                error.get_ref().and_then(|inner| inner.downcast_ref())
-        {
-            return matches!(status.as_u16(), 401 | 403);
+        if let Some(status) = self.http_status() {
+            return matches!(status, 401 | 403);
         }
         self.is_permanent()
+    }
+
+    /// Returns the status with which the server has refused a WebSocket upgrade, or a request of Streamable HTTP.
+    #[cfg(feature = "ws")]
+    pub fn http_status(&self) -> Option<u16> {
+        let Self::Io(error) = self else { return None };
+        let cause = error.get_ref()?;
+        match (cause.downcast_ref(), cause.downcast_ref()) {
+            (Some(nacp_transport_ws::UpgradeError::Refused { status }), _)
+            | (_, Some(StreamableHttpError::Refused { status })) => Some(status.as_u16()),
+            _ => None,
+        }
     }
 
     /// Returns whether an HTTP proxy has refused the credentials that it was sent. Repeating them can lock the account.

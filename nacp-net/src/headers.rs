@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The HTTP request headers of a WebSocket handshake.
+/// The HTTP request headers of a WebSocket handshake, or of the GET that opened a Streamable HTTP session.
 ///
 /// The client controls every header that a reverse proxy does not overwrite. `Debug` omits the values, which may be credentials.
 ///

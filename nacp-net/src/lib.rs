@@ -16,6 +16,8 @@ mod memory;
 mod proxy;
 mod sockets;
 mod stages;
+#[cfg(any(feature = "http-sessions", feature = "streamable-http"))]
+mod streamable;
 mod target;
 mod tcp;
 #[cfg(feature = "tls")]
@@ -33,6 +35,8 @@ mod ws;
 pub use channel::{Channel, Proof};
 #[cfg(feature = "ws")]
 pub use error::ProxyError;
+#[cfg(feature = "ws")]
+pub use error::StreamableHttpError;
 #[cfg(feature = "tls")]
 pub use error::TlsError;
 pub use error::TransportError;
@@ -46,6 +50,9 @@ pub use nacp_transport_ws::{HeaderError, RequestHeaders};
 pub use proxy::Proxy;
 pub use sockets::Sockets;
 pub use stages::{ConnectStage, Stages};
+#[cfg(feature = "http-sessions")]
+#[doc(hidden)]
+pub use streamable::Sessions;
 pub use target::{Target, TargetError};
 #[cfg(feature = "tls")]
 pub use tls::Tls;

@@ -1,4 +1,4 @@
-//! Chooses the HTTP proxy for a WebSocket (specification, section 14).
+//! Chooses the HTTP proxy for a WebSocket or for Streamable HTTP (specification, section 14).
 
 mod bypass;
 mod server;
@@ -13,7 +13,7 @@ pub(crate) use self::server::Server;
 use crate::error::ProxyError;
 use crate::url::{Scheme, SocketUrl};
 
-/// The HTTP proxy through which `ws://` and `wss://` addresses are dialled, with `CONNECT`.
+/// The HTTP proxy through which `ws://`, `wss://`, `http://` and `https://` addresses are dialled, with `CONNECT`.
 ///
 /// It is parsed from `[http://][USER:PASSWORD@]HOST[:PORT]`, or from `env` for [`from_env`](Self::from_env). The default port
 /// is 80. Credentials are percent-decoded and sent with Basic authentication. Neither `Debug` nor an error shows them.
@@ -29,7 +29,7 @@ pub struct Proxy(Option<Server>);
 impl Proxy {
     /// Takes the proxy from the environment at each dial.
     ///
-    /// The first variable that is not empty applies: `http_proxy` (for `ws://` only), `https_proxy` or `all_proxy`, each in
+    /// The first variable that is not empty applies: `http_proxy` (without TLS only), `https_proxy` or `all_proxy`, each in
     /// lower and then in upper case. Loopback hosts and those in `no_proxy` are dialled directly.
     pub const fn from_env() -> Self {
         Self(None)
@@ -76,11 +76,11 @@ fn select(
     };
     let plain = match url.scheme() {
         // Under CGI, a request's `Proxy` header becomes `HTTP_PROXY`. Windows ignores the case of names.
-        Scheme::Ws if read("REQUEST_METHOD").is_some() => {
+        Scheme::Ws | Scheme::Http if read("REQUEST_METHOD").is_some() => {
             first(&["http_proxy"]).filter(|_| !cfg!(windows))
         }
-        Scheme::Ws => first(&["http_proxy", "HTTP_PROXY"]),
-        Scheme::Wss => None,
+        Scheme::Ws | Scheme::Http => first(&["http_proxy", "HTTP_PROXY"]),
+        Scheme::Wss | Scheme::Https => None,
         Scheme::Tcp | Scheme::Tls | Scheme::Unix => return None,
     };
     let selected =
@@ -128,6 +128,8 @@ mod tests {
                 "https_proxy=p no_proxy=b NO_PROXY=a",
                 Some("https_proxy"),
             ),
+            ("http://a", "http_proxy=p https_proxy=p", Some("http_proxy")),
+            ("https://a", "http_proxy=p", None),
             ("tls://a:1", "all_proxy=p", None),
         ] {
             let read = |name: &str| {

@@ -11,6 +11,8 @@ use crate::ip_range::IpRange;
 #[cfg(feature = "ws")]
 use crate::proxy::Proxy;
 use crate::stages::Stages;
+#[cfg(feature = "streamable-http")]
+use crate::streamable::{self, History};
 use crate::target::{Target, check_encryption};
 use crate::tcp;
 #[cfg(feature = "tls")]
@@ -31,6 +33,8 @@ use crate::ws::{Origins, SharedPort, WebEndpoint};
 /// | `tls://HOST:PORT` | TLS | `tls` |
 /// | `ws://HOST[:PORT][/PATH]` | WebSocket | `ws` |
 /// | `wss://HOST[:PORT][/PATH]` | WebSocket over TLS | `tls`, `ws` |
+/// | `http://HOST[:PORT][/PATH]` | Streamable HTTP; only for dialling | `streamable-http` |
+/// | `https://HOST[:PORT][/PATH]` | Streamable HTTP over TLS; only for dialling | `tls`, `streamable-http` |
 ///
 /// Schemes are case-insensitive, and a network address may end with a slash. Of a host name's addresses, one that has failed
 /// is tried last.
@@ -46,6 +50,8 @@ pub struct Sockets {
     trusted_proxies: Vec<IpRange>,
     #[cfg(feature = "ws")]
     proxy: Option<Proxy>,
+    #[cfg(feature = "streamable-http")]
+    history: History,
     unix_world_accessible: bool,
 }
 
@@ -61,8 +67,8 @@ impl Sockets {
         self
     }
 
-    /// Sets the certificate and the trusted CAs for `tls://` and `wss://`. With either, an address on another machine is dialled in
-    /// plain text only if it has a scheme, such as `tcp://`.
+    /// Sets the certificate and the trusted CAs for `tls://`, `wss://` and `https://`. With either, an address on another machine is
+    /// dialled in plain text only if it has a scheme, such as `tcp://`.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.encryption = Encryption::new(tls);
@@ -105,7 +111,8 @@ impl Sockets {
         self
     }
 
-    /// Dials `ws://` and `wss://` addresses through an HTTP proxy. By default, and for other schemes, hosts are dialled directly.
+    /// Dials `ws://`, `wss://`, `http://` and `https://` addresses through an HTTP proxy. By default, and for other schemes, hosts
+    /// are dialled directly.
     #[cfg(feature = "ws")]
     pub fn proxy(mut self, proxy: Proxy) -> Self {
         self.proxy = Some(proxy);
@@ -175,6 +182,12 @@ impl Transport for Sockets {
             {
                 self.web(&url).dial(host, target, tcp, stages).await
             }
+            #[cfg(feature = "streamable-http")]
+            (Scheme::Http | Scheme::Https, Some(host))
+                if cfg!(feature = "tls") || !url.is_encrypted() =>
+            {
+                streamable::dial(self.web(&url), host, target, tcp, &self.history, stages).await
+            }
             (scheme, _) => Err(unavailable(scheme)),
         }
     }
@@ -186,6 +199,11 @@ impl Transport for Sockets {
             (Scheme::Tls, cfg!(feature = "tls")),
             (Scheme::Ws, cfg!(feature = "ws")),
             (Scheme::Wss, cfg!(all(feature = "tls", feature = "ws"))),
+            (Scheme::Http, cfg!(feature = "streamable-http")),
+            (
+                Scheme::Https,
+                cfg!(all(feature = "tls", feature = "streamable-http")),
+            ),
         ];
         if support.contains(&(scheme, false)) {
             return Err(unavailable(scheme));
@@ -211,6 +229,10 @@ impl Transport for Sockets {
             {
                 self.web(&url).listen(host, options).await
             }
+            (Scheme::Http | Scheme::Https, _) => {
+                let message = "Streamable HTTP has no listener: serve it with `nacp::axum::route`, or listen on ws://";
+                Err(io::Error::new(io::ErrorKind::Unsupported, message).into())
+            }
             (scheme, _) => Err(unavailable(scheme)),
         }
     }
@@ -223,6 +245,8 @@ fn unavailable(scheme: Scheme) -> TransportError {
         Scheme::Ws => "the `ws` feature",
         Scheme::Wss => "the `tls` and `ws` features",
         Scheme::Unix => "a Unix system",
+        Scheme::Http => "the `streamable-http` feature",
+        Scheme::Https => "the `tls` and `streamable-http` features",
     };
     let message = format!("`{}` requires {requirement}", scheme.prefix());
     io::Error::new(io::ErrorKind::Unsupported, message).into()

@@ -15,8 +15,8 @@ use crate::url::{Scheme, SocketUrl, without_query};
 /// start with `tcp://`, so `app@tls://a:1,b:2` is an error.
 ///
 /// Several addresses are replicas of one app, such as the gateways of a fabric. They are tried in order, and after a
-/// disconnect the others are tried first. A comma in a WebSocket URL's query belongs to that URL, unless an address follows.
-/// In the path or query of a `wss://` URL, that address must have a scheme.
+/// disconnect the others are tried first. A comma in a URL's query belongs to that URL, unless an address follows.
+/// In the path or query of a `wss://` or `https://` URL, that address must have a scheme.
 ///
 /// The transport defines the address syntax: see [`Sockets`](crate::Sockets). Without an app, the node registers to `*` and
 /// learns the name from the response. The reference implementation does not respond to that.
@@ -97,9 +97,9 @@ impl Target {
         self
     }
 
-    /// Sets the HTTP headers of every WebSocket handshake with this target. Its other addresses ignore them.
+    /// Sets the HTTP headers of every WebSocket handshake and HTTP request to this target. Its other addresses ignore them.
     ///
-    /// They count as credentials: dialling `ws://` beyond loopback fails with
+    /// They count as credentials: dialling `ws://` or `http://` beyond loopback fails with
     /// [`TransportError::Exposed`](crate::TransportError::Exposed) before anything is sent. They are meant for the HTTP server,
     /// so the target need not name an app.
     #[cfg(feature = "ws")]
@@ -199,6 +199,8 @@ fn split(text: &str) -> Result<(Option<Scheme>, Option<&str>, &str), TargetError
     let app = &rest[..at];
     let is_ambiguous = match scheme {
         Some(Scheme::Ws | Scheme::Wss) => app.contains(['/', '?']),
+        // In `USER:PASSWORD@HOST`, the password would become an app id, which messages show.
+        Some(Scheme::Http | Scheme::Https) => app.contains(['/', '?', ':']),
         Some(_) => app.contains("://"),
         None => before_scheme.is_none() && suggests_encryption(app),
     };
@@ -216,10 +218,12 @@ fn split_addresses(scheme: Option<Scheme>, list: &str) -> Result<Vec<String>, Ta
         let continues = |url: &str| match Scheme::split(url) {
             _ if Scheme::split(part).is_some() => false,
             // No plain address can be meant, as that needs `tcp://`.
-            Some((Scheme::Wss, rest)) if scheme.is_none() && !part.contains("://") => {
+            Some((Scheme::Wss | Scheme::Https, rest))
+                if scheme.is_none() && !part.contains("://") =>
+            {
                 rest.contains(['/', '?'])
             }
-            Some((Scheme::Ws | Scheme::Wss, rest)) => {
+            Some((Scheme::Ws | Scheme::Wss | Scheme::Http | Scheme::Https, rest)) => {
                 rest.contains('?') && address.parse::<SocketUrl>().is_err()
             }
             _ => false,
@@ -235,7 +239,7 @@ fn split_addresses(scheme: Option<Scheme>, list: &str) -> Result<Vec<String>, Ta
 /// Refuses an address that would be plain TCP by default, beside one that is meant to be encrypted.
 pub(crate) fn check_encryption(addresses: &[String]) -> Result<(), TargetError> {
     let is_encrypted = |address: &String| match Scheme::split(address) {
-        Some((scheme, _)) => matches!(scheme, Scheme::Tls | Scheme::Wss),
+        Some((scheme, _)) => scheme.is_encrypted(),
         None => suggests_encryption(address),
     };
     let is_bare = |address: &&String| {

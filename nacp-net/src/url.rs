@@ -56,14 +56,19 @@ impl SocketUrl {
         self.host.as_ref()
     }
 
-    /// Returns the path of a Unix socket, or the path and query of a WebSocket. It is empty if there is none.
+    /// Returns the path of a Unix socket, or the path and query of a URL. It is empty if there is none.
     pub fn path(&self) -> &str {
         &self.path
     }
 
     /// Returns whether connections use TLS.
     pub const fn is_encrypted(&self) -> bool {
-        matches!(self.scheme, Scheme::Tls | Scheme::Wss)
+        self.scheme.is_encrypted()
+    }
+
+    #[cfg(feature = "streamable-http")]
+    pub(crate) fn authority(&self) -> &str {
+        &self.authority
     }
 
     fn parse(text: &str, parse_host: ParseHost) -> Result<Self, TransportError> {
@@ -72,7 +77,7 @@ impl SocketUrl {
             (None, None) => (Scheme::Tcp, text),
             (None, Some((name, _))) => {
                 let message = format!(
-                    "unknown scheme `{name}://`: use tcp://, tls://, ws://, wss:// or unix:"
+                    "unknown scheme `{name}://`: use tcp://, tls://, ws://, wss://, http://, https:// or unix:"
                 );
                 return Err(io::Error::new(io::ErrorKind::Unsupported, message).into());
             }
@@ -85,7 +90,7 @@ impl SocketUrl {
                 let shown = trimmed.split_inclusive('?').next().unwrap_or_default();
                 (shown.trim_end_matches('/'), "")
             }
-            Scheme::Ws | Scheme::Wss => {
+            Scheme::Ws | Scheme::Wss | Scheme::Http | Scheme::Https => {
                 trimmed.split_at(trimmed.find(['/', '?']).unwrap_or(trimmed.len()))
             }
         };
@@ -180,12 +185,24 @@ pub enum Scheme {
     Wss,
     /// A Unix domain socket.
     Unix,
+    /// Streamable HTTP.
+    Http,
+    /// Streamable HTTP over TLS.
+    Https,
 }
 
 impl Scheme {
     /// Splits a known scheme from the start of `text`, ignoring case and leading whitespace.
     pub(crate) fn split(text: &str) -> Option<(Self, &str)> {
-        let all = [Self::Tcp, Self::Tls, Self::Ws, Self::Wss, Self::Unix];
+        let all = [
+            Self::Tcp,
+            Self::Tls,
+            Self::Ws,
+            Self::Wss,
+            Self::Unix,
+            Self::Http,
+            Self::Https,
+        ];
         all.into_iter().find_map(|scheme| {
             let (prefix, rest) = text.trim_start().split_at_checked(scheme.prefix().len())?;
             prefix
@@ -201,13 +218,19 @@ impl Scheme {
             Self::Ws => "ws://",
             Self::Wss => "wss://",
             Self::Unix => "unix:",
+            Self::Http => "http://",
+            Self::Https => "https://",
         }
+    }
+
+    pub(crate) const fn is_encrypted(self) -> bool {
+        matches!(self, Self::Tls | Self::Wss | Self::Https)
     }
 
     const fn default_port(self) -> Option<u16> {
         match self {
-            Self::Ws => Some(80),
-            Self::Wss => Some(443),
+            Self::Ws | Self::Http => Some(80),
+            Self::Wss | Self::Https => Some(443),
             Self::Tcp | Self::Tls | Self::Unix => None,
         }
     }

@@ -4,6 +4,8 @@ mod dial;
 mod guard;
 mod origins;
 mod proxies;
+#[cfg(feature = "streamable-http")]
+mod redial;
 mod shared_port;
 
 use std::io;
@@ -17,6 +19,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::guard::CloseOnDrop;
 pub(crate) use self::origins::Origins;
+#[cfg(feature = "streamable-http")]
+pub(crate) use self::redial::Redial;
 pub use self::shared_port::{SharedPort, Upgrade};
 use crate::channel::{Channel, Proof};
 use crate::error::TransportError;
@@ -28,7 +32,7 @@ use crate::proxy::Proxy;
 use crate::transport::Listener;
 use crate::url::SocketUrl;
 
-/// A `ws://` or `wss://` address and the settings for using it.
+/// A `ws://`, `wss://`, `http://` or `https://` address and the settings for using it.
 #[derive(Debug)]
 pub(crate) struct WebEndpoint {
     pub(crate) url: SocketUrl,

@@ -46,7 +46,7 @@ pub struct Applicant {
     pub is_local: bool,
     /// The identity verified by the transport. Empty for an app behind a gateway.
     pub proof: Proof,
-    /// The headers of its WebSocket handshake. Empty on other transports and for an app behind a gateway.
+    /// The headers of its WebSocket handshake or HTTP request. Empty on other transports and for an app behind a gateway.
     pub headers: HttpHeaders,
     /// The gateway that relays for it, if any.
     pub gateway: Option<AppId>,

@@ -100,6 +100,12 @@ impl Options {
         self
     }
 
+    /// Returns the idle time of [`keepalive`](Self::keepalive).
+    #[doc(hidden)]
+    pub const fn get_keepalive(&self) -> Option<Duration> {
+        self.keepalive
+    }
+
     /// States how often the layer above sends a heartbeat. If that is at most once a minute,
     /// keepalive probes start a minute after a heartbeat was due, so that they cost a working
     /// connection nothing. An explicit [`keepalive`](Self::keepalive) takes precedence.

@@ -38,7 +38,9 @@ pub enum UpgradeError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The server answered as a host of NASDK's HTTP transport does.
-    #[error("the host uses NASDK's `streamable-http` transport, which nacp does not support")]
+    #[error(
+        "the host serves Streamable HTTP instead of WebSocket: dial it with http:// or https://"
+    )]
     StreamableHttp,
 }
 

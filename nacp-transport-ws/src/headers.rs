@@ -91,6 +91,12 @@ impl RequestHeaders {
         self.0.is_empty()
     }
 
+    /// Returns the names and values in order.
+    #[doc(hidden)]
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (&**name, &**value))
+    }
+
     /// Inserts the headers before the empty line that ends an encoded request.
     pub(crate) fn append_to(&self, request: &mut Vec<u8>) {
         request.truncate(request.len().saturating_sub("\r\n".len()));

@@ -4,7 +4,6 @@ mod request;
 mod response;
 
 use std::convert::Infallible;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use axum::Router;
@@ -76,18 +75,11 @@ async fn serve(
     let name = request::name(request.uri());
     restore_uri(&mut request);
     let remote = remote_of(&request);
-    let checked = request::check_site(request.headers())
-        .inspect_err(|why| route.app.driver().report_refusal(remote, why))
-        .and_then(|()| route.check(&request, remote));
+    let checked = route.check_without_upgrade(&request, remote);
     let checked = checked.map_err(|why| Problem::new(403, "forbidden", why.to_string()))?;
     let forwarded = &route.app.driver().options().exposure.forwarded_headers;
     let head = Head::read(name?, &request, forwarded)?;
-    let remote = remote.unwrap_or_else(|| {
-        route.warning.call_once(|| {
-            tracing::warn!("the HTTP clients' addresses are unknown, so they share one throttle: provide `ConnectInfo<SocketAddr>`");
-        });
-        SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))
-    });
+    let remote = route.remote_or_shared(remote);
     let describe = |link| checked.remote(Some(remote)).without_upgrade(link);
     let mut visit = route.app.driver().visit(describe).await?;
 

@@ -20,8 +20,8 @@ impl Builder {
         self.with_sockets(|sockets| sockets.options(set))
     }
 
-    /// Sets the TLS identity and trust roots for `tls://` and `wss://` addresses. With either, the app dials another machine in
-    /// plain text only if the address has a scheme, such as `tcp://`.
+    /// Sets the TLS identity and trust roots for `tls://`, `wss://` and `https://` addresses. With either, the app dials another
+    /// machine in plain text only if the address has a scheme, such as `tcp://`.
     #[cfg(feature = "tls")]
     pub fn tls(self, tls: crate::connection::Tls) -> Self {
         self.with_sockets(|sockets| sockets.tls(tls))
@@ -55,7 +55,8 @@ impl Builder {
         self
     }
 
-    /// Dials `ws://` and `wss://` addresses through an HTTP proxy. Has no effect with a custom [`transport`](Self::transport).
+    /// Dials `ws://`, `wss://`, `http://` and `https://` addresses through an HTTP proxy. Has no effect with a custom
+    /// [`transport`](Self::transport).
     #[cfg(feature = "ws")]
     pub fn proxy(self, proxy: crate::connection::Proxy) -> Self {
         self.with_sockets(|sockets| sockets.proxy(proxy))

@@ -82,7 +82,7 @@ over_lines! {
                 }
             });
             within("the ACKs", running.job.signal_all(inputs)).await?;
-            assert_eq!(running.line.accepted(), 2);
+            assert_eq!(running.line.accepted(), 2 * net.sockets_per_connection());
             assert_eq!(running.finish().await, Vec::from_iter(0..1500));
         }
         Ok(())

@@ -218,7 +218,7 @@ over_both! {
     async fn the_name_at_an_address_must_be_the_one_expected(net: Net) -> Outcome {
         let server = net.server("server").start().await?;
         let client = net.node("client").response_timeout(Duration::from_millis(200)).start().await?;
-        let wrong = format!("other@{}", server.listen_addresses()[0]);
+        let wrong = target(&server).replacen("server@", "other@", 1);
         let error = within("the failure", client.connect(wrong).into_future()).await.unwrap_err();
         let ConnectError::Register(error) = error else { panic!("{error}") };
         assert!(matches!(error, DialError::ResponseTimeout | DialError::ExpectMismatch { .. }));

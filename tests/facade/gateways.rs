@@ -118,7 +118,7 @@ over_both! {
     async fn a_credential_never_goes_to_whoever_answers(net: Net) -> Outcome {
         let secret = net.server("secret").policy(Secrets::new([(app("knows"), "sesame")])).start().await?;
         let knows = net.node("knows").auth("sesame").start().await?;
-        let unnamed = secret.listen_addresses()[0].clone();
+        let unnamed = target(&secret).replacen("secret@", "", 1);
         assert_eq!(refusal(knows.connect(unnamed).await), "unauthorized");
         Ok(())
     }

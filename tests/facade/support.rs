@@ -56,6 +56,9 @@ pub(crate) enum Net {
     Memory(MemoryTransport),
     /// In memory, and breaks as a network does.
     Wire(Wire),
+    /// Streamable HTTP, to a route of axum.
+    #[cfg(feature = "axum")]
+    Http(crate::routes::Routes),
 }
 
 impl Net {
@@ -64,6 +67,8 @@ impl Net {
         let builder = NApp::builder(app);
         match self {
             Self::Tcp => builder,
+            #[cfg(feature = "axum")]
+            Self::Http(_) => builder,
             Self::Memory(network) => builder.transport(network.clone()),
             Self::Wire(wire) => builder.transport(wire.clone()),
         }
@@ -73,6 +78,8 @@ impl Net {
     pub(crate) fn server(&self, app: &str) -> Builder {
         match self {
             Self::Tcp => self.node(app).listen("127.0.0.1:0"),
+            #[cfg(feature = "axum")]
+            Self::Http(routes) => self.node(app).transport(*routes).listen("127.0.0.1:0"),
             Self::Memory(_) | Self::Wire(_) => self.node(app).listen(format!("{app}.memory")),
         }
     }
@@ -81,6 +88,8 @@ impl Net {
     pub(crate) fn restartable(&self, app: &str) -> Builder {
         match self {
             Self::Tcp => self.node(app).listen(closed_port()),
+            #[cfg(feature = "axum")]
+            Self::Http(routes) => self.node(app).transport(*routes).listen(closed_port()),
             Self::Memory(_) | Self::Wire(_) => self.server(app),
         }
     }
@@ -94,11 +103,27 @@ impl Net {
                 let target = format!("{app}@{}", proxy.addr());
                 Line(Kind::Tcp(proxy), target)
             }
+            #[cfg(feature = "axum")]
+            Self::Http(_) => {
+                crate::routes::serve(server);
+                let proxy = Proxy::to(server.listen_addrs()[0]).await;
+                let target = format!("{app}@http://{}/nacp", proxy.addr());
+                Line(Kind::Tcp(proxy), target)
+            }
             Self::Memory(_) => panic!("the memory transport knows no faults but a cut"),
             Self::Wire(wire) => {
                 let (alias, faults) = wire.line_to(&server.listen_addresses()[0]);
                 Line(Kind::Wire(faults), format!("{app}@{alias}"))
             }
+        }
+    }
+
+    /// Returns how many sockets a line accepts for one connection that is never idle.
+    pub(crate) const fn sockets_per_connection(&self) -> usize {
+        match self {
+            Self::Tcp | Self::Memory(_) | Self::Wire(_) => 1,
+            #[cfg(feature = "axum")]
+            Self::Http(_) => 2,
         }
     }
 
@@ -111,6 +136,8 @@ impl Net {
                 let stream = tokio::net::TcpStream::connect(addr).await.unwrap();
                 Hand::over(name, node, stream)
             }
+            #[cfg(feature = "axum")]
+            Self::Http(_) => Hand::new(name, node, crate::routes::dial(server).await),
             Self::Memory(_) => panic!("no hand reaches into the memory transport"),
             Self::Wire(wire) => {
                 let stream = wire.connect(&server.listen_addresses()[0]).unwrap();
@@ -127,6 +154,8 @@ impl Net {
                 let target = format!("{name}@{}", listener.local_addr().unwrap());
                 Hands::Tcp(name.to_owned(), target, listener)
             }
+            #[cfg(feature = "axum")]
+            Self::Http(_) => panic!("no hand serves a route"),
             Self::Memory(_) => panic!("no hand reaches into the memory transport"),
             Self::Wire(wire) => {
                 let address = format!("{name}.hand");
@@ -292,6 +321,8 @@ pub(crate) fn seeded() -> (u64, impl FnMut(u64) -> u64) {
 
 /// The target of a node that listens.
 pub(crate) fn target(napp: &NApp) -> String {
+    #[cfg(feature = "axum")]
+    crate::routes::serve(napp);
     format!("{}@{}", napp.app_id().as_str(), napp.listen_addresses()[0])
 }
 
@@ -374,6 +405,8 @@ pub(crate) fn resident_bytes() -> usize {
 pub(crate) fn run(net: Net, body: fn(Net) -> LocalBoxFuture<'static, Outcome>) -> Outcome {
     let mut runtime = match net {
         Net::Tcp => tokio::runtime::Builder::new_multi_thread(),
+        #[cfg(feature = "axum")]
+        Net::Http(_) => tokio::runtime::Builder::new_multi_thread(),
         Net::Memory(_) | Net::Wire(_) => tokio::runtime::Builder::new_current_thread(),
     };
     runtime
@@ -383,9 +416,9 @@ pub(crate) fn run(net: Net, body: fn(Net) -> LocalBoxFuture<'static, Outcome>) -
         .block_on(body(net))
 }
 
-/// Runs a test over TCP on two threads, and over a network in memory on one.
+/// Runs a test over TCP and Streamable HTTP on two threads, and over a network in memory on one.
 macro_rules! over_tcp_and {
-    ($memory:expr; $($(#[$meta:meta])* async fn $name:ident($net:ident: Net) -> Outcome { $($body:tt)* })+) => {
+    ($memory:expr, $has_nginx:tt; $($(#[$meta:meta])* async fn $name:ident($net:ident: Net) -> Outcome { $($body:tt)* })+) => {
         $(
             mod $name {
                 use super::*;
@@ -400,6 +433,19 @@ macro_rules! over_tcp_and {
                 }
 
                 #[test]
+                #[cfg(feature = "axum")]
+                fn over_http() -> Outcome {
+                    crate::support::run(Net::Http(crate::routes::Routes::Direct), body)
+                }
+
+                #[test]
+                #[cfg(all($has_nginx, feature = "axum", target_os = "linux"))]
+                #[ignore = "needs nginx"]
+                fn over_http_behind_nginx() -> Outcome {
+                    crate::support::run(Net::Http(crate::routes::Routes::BehindNginx), body)
+                }
+
+                #[test]
                 fn in_memory() -> Outcome {
                     crate::support::run($memory, body)
                 }
@@ -411,13 +457,13 @@ macro_rules! over_tcp_and {
 /// Runs a test over both transports.
 macro_rules! over_both {
     ($($test:tt)+) => {
-        over_tcp_and! { Net::Memory(nacp::connection::MemoryTransport::new()); $($test)+ }
+        over_tcp_and! { Net::Memory(nacp::connection::MemoryTransport::new()), false; $($test)+ }
     };
 }
 
-/// Runs a test over both kinds of lines that break.
+/// Runs a test over both kinds of lines that break, and behind nginx.
 macro_rules! over_lines {
     ($($test:tt)+) => {
-        over_tcp_and! { Net::Wire(nacp_test_support::wire::Wire::default()); $($test)+ }
+        over_tcp_and! { Net::Wire(nacp_test_support::wire::Wire::default()), true; $($test)+ }
     };
 }

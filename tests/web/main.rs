@@ -6,6 +6,7 @@ mod http;
 mod http2;
 mod local;
 mod route;
+mod streamable;
 mod typescript;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;

@@ -83,11 +83,11 @@ pub(crate) struct DialArgs {
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) auth_file: Option<PathBuf>,
 
-    /// Send the `Name: value` lines of this file with each WebSocket handshake, instead of NACP_HTTP_HEADERS
+    /// Send the `Name: value` lines of this file with each HTTP request or upgrade, instead of NACP_HTTP_HEADERS
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) http_headers_file: Option<PathBuf>,
 
-    /// Dial ws:// and wss:// through this HTTP proxy; `env` uses https_proxy and the related variables
+    /// Dial ws(s):// and http(s):// through this HTTP proxy; `env` uses https_proxy and the related variables
     #[arg(long, global = true, env = "NACP_PROXY", hide_env = true, value_name = "URL", value_parser = secret, hide_short_help = true)]
     pub(crate) proxy: Option<Secret>,
 

@@ -8,6 +8,7 @@ use nacp::proto::{AppId, AppIdError};
 use nacp::transport::{Address, AddressError};
 use thiserror::Error;
 
+use crate::error::features::missing;
 use crate::error::password::is_database_address;
 use crate::escape::escaped;
 
@@ -16,7 +17,7 @@ use crate::escape::escaped;
 pub(crate) enum Place {
     Tcp(Address),
     Tls(Address),
-    /// A URL that begins with `ws://` or `wss://`.
+    /// A URL that begins with `ws://`, `wss://`, `http://` or `https://`.
     Web(String),
     /// The path of a Unix socket.
     Unix(String),
@@ -41,10 +42,7 @@ impl Place {
         if is_database_address(text) {
             return Err(TargetError::Database);
         }
-        let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
-        if ["http", "https"].contains(&scheme.to_ascii_lowercase().as_str()) {
-            return Err(TargetError::Http);
-        }
+        let (_, rest) = text.split_once("://").unwrap_or(("", text));
         if rest.parse::<u16>().is_ok() {
             return Err(TargetError::PortAlone(rest.into()));
         }
@@ -72,7 +70,7 @@ impl Place {
     pub(crate) fn is_encrypted(&self) -> bool {
         match self {
             Self::Tls(_) => true,
-            Self::Web(url) => url.starts_with("wss://"),
+            Self::Web(url) => url.starts_with("wss://") || url.starts_with("https://"),
             Self::Tcp(_) | Self::Unix(_) => false,
         }
     }
@@ -81,9 +79,17 @@ impl Place {
         matches!(self, Self::Web(_))
     }
 
+    /// Returns whether it is reached by Streamable HTTP.
+    pub(crate) fn is_http(&self) -> bool {
+        matches!(self, Self::Web(url) if url.starts_with("http"))
+    }
+
     /// Where to listen: port 0 is a free one.
     pub(crate) fn to_listen_on(text: &str) -> Result<Self, TargetError> {
-        Self::read(text, SocketUrl::to_listen_on)
+        match Self::read(text, SocketUrl::to_listen_on)? {
+            place if place.is_http() => Err(TargetError::Http),
+            place => Ok(place),
+        }
     }
 }
 
@@ -131,7 +137,7 @@ pub(crate) enum TargetError {
     App(#[from] AppIdError),
     #[error("host is missing: for this machine write 127.0.0.1:{0}")]
     PortAlone(Box<str>),
-    #[error("the HTTP transport is not supported: use HOST:PORT, tls://, ws://, wss:// or unix:")]
+    #[error("cannot listen for Streamable HTTP: use HOST:PORT, tls://, ws://, wss:// or unix:")]
     Http,
     #[error("expected an app's address, not a connection string")]
     Database,
@@ -166,6 +172,11 @@ impl FromStr for Target {
             }
             (first, others) => (first, others?),
         };
+        let is_http = address.is_http() || fallbacks.iter().any(Place::is_http);
+        if is_http && !cfg!(feature = "streamable-http") {
+            let message = missing("an HTTP address", "streamable-http");
+            return Err(TargetError::Other(message));
+        }
         Ok(Self {
             app: target.app().cloned(),
             address,

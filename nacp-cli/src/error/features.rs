@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 const INSTALL: &str = "cargo install --locked --path nacp-cli";
 
 /// Each feature, whether this build has it, and the commands that it adds.
-const FEATURES: [(&str, bool, &[&str]); 7] = [
+const FEATURES: [(&str, bool, &[&str]); 8] = [
     (
         "server",
         cfg!(feature = "server"),
@@ -18,6 +18,7 @@ const FEATURES: [(&str, bool, &[&str]); 7] = [
     ("nats", cfg!(feature = "nats"), &[]),
     ("validation", cfg!(feature = "validation"), &[]),
     ("deflate", cfg!(feature = "deflate"), &[]),
+    ("streamable-http", cfg!(feature = "streamable-http"), &[]),
 ];
 
 /// Returns the error for a command, flag or configuration key whose feature was left out.

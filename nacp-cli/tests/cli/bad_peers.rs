@@ -467,20 +467,18 @@ fn a_host_with_the_http_transport_is_named_under_either_address() {
         let _ = stream.write_all(response.as_bytes());
         stay_silent(stream);
     });
-    for (target, code) in [
-        (address.to_string(), 7),
-        (format!("ws://{address}/nacp"), 3),
+    let websocket = "WebSocket: dial it with http:// or https://";
+    for (target, code, instead) in [
+        (address.to_string(), 7, "plain TCP"),
+        (format!("ws://{address}/nacp"), 3, websocket),
     ] {
         let run = run(&["probe", &target, "--timeout", "1h", "--json"]);
         let error = &run.json()["error"];
         assert_eq!(run.code, code, "{run:?}");
         assert_eq!(
             error["message"],
-            "the host uses NASDK's `streamable-http` transport, which nacp does not support"
+            format!("the host serves Streamable HTTP instead of {instead}")
         );
-        assert_eq!(
-            error["hint"],
-            "give the host a WebSocket or TCP listener, and use its address"
-        );
+        assert_eq!(error["hint"], format!("use APP@http://{address}/nacp"));
     }
 }

@@ -54,6 +54,7 @@ mod serve;
 #[cfg(unix)]
 mod service_output;
 mod spool;
+mod streamable;
 mod streams;
 mod support;
 mod talk;

@@ -261,8 +261,9 @@ fn top_listens_beyond_loopback_with_certificates() {
 fn no_output_shows_the_query_of_a_target() {
     let served = Served::start_with(&["ws://127.0.0.1:0"]);
     let target = format!("{}/path?token=sesame", served.target.trim_end_matches('/'));
-    assert!(!told(&["probe", "https://host/?token=sesame"], 2).contains("sesame"));
-    for target in [target.replace("ws://", "wss://"), target] {
+    assert!(!told(&["probe", "ftp://host/?token=sesame"], 2).contains("sesame"));
+    for scheme in ["ws://", "wss://", "http://", "https://"] {
+        let target = target.replace("ws://", scheme);
         for command in [
             &["probe"][..],
             &["probe", "--json"],

@@ -1,4 +1,4 @@
-//! Dials a WebSocket, directly or through an HTTP proxy.
+//! Dials a web server, directly or through an HTTP proxy.
 
 use std::error::Error as _;
 use std::io;
@@ -6,7 +6,7 @@ use std::sync::Once;
 
 use nacp_transport_tcp::deadline::timeout;
 use nacp_transport_tcp::{Address, Connection, LayeredStream};
-use nacp_transport_ws::WebSocket;
+use nacp_transport_ws::{RequestHeaders, WebSocket};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{CloseOnDrop, WebEndpoint, into_io};
@@ -17,6 +17,30 @@ use crate::stages::{ConnectStage, Stages};
 use crate::target::Target;
 use crate::tcp::Dialler;
 
+/// The streams between which a [`Protocol`] stands.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Stream for S {}
+
+/// What is spoken above the tunnel and TLS.
+pub(super) trait Protocol: Sync {
+    type Over<S: Stream>: Stream;
+
+    fn over<S: Stream>(&self, stream: S) -> impl Future<Output = io::Result<Self::Over<S>>> + Send;
+}
+
+/// The opening handshake for a URL.
+struct Upgrading<'a>(String, &'a RequestHeaders);
+
+impl Protocol for Upgrading<'_> {
+    type Over<S: Stream> = CloseOnDrop<S>;
+
+    async fn over<S: Stream>(&self, stream: S) -> io::Result<CloseOnDrop<S>> {
+        let upgraded = WebSocket::connect_with_headers(stream, &self.0, self.1).await;
+        upgraded.map(CloseOnDrop).map_err(into_io)
+    }
+}
+
 impl WebEndpoint {
     pub(crate) async fn dial(
         &self,
@@ -25,60 +49,71 @@ impl WebEndpoint {
         tcp: &Dialler,
         stages: &Stages,
     ) -> Result<Channel, TransportError> {
+        let route = self.path_to(host, tcp, stages)?;
+        let upgrading = Upgrading(self.url.to_string(), &target.http_headers);
+        self.open(&route, route.connect(), target, &upgrading).await
+    }
+
+    pub(super) fn path_to<'a>(
+        &self,
+        host: &'a Address,
+        tcp: &'a Dialler,
+        stages: &'a Stages,
+    ) -> Result<HostPath<'a>, ProxyError> {
         let (proxy, unused_variable) = match &self.proxy {
             Some(proxy) => (proxy.server_for(&self.url)?, None),
             None => (None, Proxy::variable_for(&self.url)),
         };
-        let route = HostPath {
+        Ok(HostPath {
             host,
             proxy,
             unused_variable,
             tcp,
             stages,
-        };
+        })
+    }
+
+    /// Connects, checks that no secret would be readable, and layers the tunnel, TLS and `protocol`.
+    pub(super) async fn open(
+        &self,
+        route: &HostPath<'_>,
+        connecting: impl Future<Output = Result<Connection, TransportError>>,
+        target: &Target,
+        protocol: &impl Protocol,
+    ) -> Result<Channel, TransportError> {
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
-            let encrypt = encryption.client(host, target.app()).await?;
-            let connection = route.connect().await?;
+            let encrypt = encryption.client(route.host, target.app()).await?;
+            let connection = connecting.await?;
             route.check_password(&connection, target)?;
             let layered = connection.layer(async |stream| {
-                self.connect(encrypt(route.tunnel(stream).await?).await?, target)
+                protocol
+                    .over(encrypt(route.tunnel(stream).await?).await?)
                     .await
             });
             return Ok(route.channel(layered.await)?.private());
         }
-        let connection = route.connect().await?;
+        let connection = connecting.await?;
         route.check_privacy(&connection, target)?;
         route.check_password(&connection, target)?;
-        let layered = connection
-            .layer(async |stream| self.connect(route.tunnel(stream).await?, target).await);
+        let layered =
+            connection.layer(async |stream| protocol.over(route.tunnel(stream).await?).await);
         route.channel(layered.await)
-    }
-
-    async fn connect<S>(&self, stream: S, target: &Target) -> io::Result<CloseOnDrop<S>>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let url = self.url.to_string();
-        WebSocket::connect_with_headers(stream, &url, &target.http_headers)
-            .await
-            .map(CloseOnDrop)
-            .map_err(into_io)
     }
 }
 
 /// The way to a host, below TLS.
-struct HostPath<'a> {
-    host: &'a Address,
-    proxy: Option<Server>,
+pub(super) struct HostPath<'a> {
+    pub(super) host: &'a Address,
+    pub(super) proxy: Option<Server>,
     /// The variable that names a proxy for this host, if the option is off.
-    unused_variable: Option<&'static str>,
-    tcp: &'a Dialler,
-    stages: &'a Stages,
+    pub(super) unused_variable: Option<&'static str>,
+    pub(super) tcp: &'a Dialler,
+    pub(super) stages: &'a Stages,
 }
 
 impl HostPath<'_> {
-    async fn connect(&self) -> Result<Connection, TransportError> {
+    pub(super) async fn connect(&self) -> Result<Connection, TransportError> {
         let Some(proxy) = &self.proxy else {
             return self.connect_directly().await;
         };
@@ -180,7 +215,6 @@ impl HostPath<'_> {
 #[cfg(test)]
 mod tests {
     use nacp_transport_tcp::Options;
-    use nacp_transport_ws::RequestHeaders;
     use tokio::io::duplex;
 
     use super::*;

@@ -82,6 +82,24 @@ impl Upgrade {
         self
     }
 
+    /// Gives a browser's request the origin of its host, if it has none. A browser names no origin in a GET from that host's own pages.
+    #[cfg(feature = "http-sessions")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_own_origin(mut self) -> Self {
+        let header = |name| self.headers.get(name).unwrap_or_default();
+        let (host, has_site) = (header("host"), !header("sec-fetch-site").is_empty());
+        if self.proof.origin.is_none() && (has_site || header("user-agent").starts_with("Mozilla/"))
+        {
+            // Beyond loopback, a browser sends `Sec-Fetch-Site` only over TLS.
+            let is_secure =
+                header("referer").starts_with("https:") || (has_site && !is_loopback_host(host));
+            let scheme = if is_secure { "https" } else { "http" };
+            self.proof.origin = Some(format!("{scheme}://{host}"));
+        }
+        self
+    }
+
     /// Checks that the client is [on this machine](Channel::is_local), as an app without a policy demands.
     ///
     /// # Errors

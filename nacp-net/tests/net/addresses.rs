@@ -11,6 +11,9 @@ fn a_target_splits_into_its_app_and_addresses() {
         (" TLS://worker/7@a:1,b:2", "worker/7", "tls://a:1 tls://b:2"),
         ("tls://g@a:1,tls://b:2", "g", "tls://a:1 tls://b:2"),
         ("wss://g@h/nacp", "g", "wss://h/nacp"),
+        ("https://g@h/nacp", "g", "https://h/nacp"),
+        ("g@https://a/x,b:2", "g", "https://a/x,b:2"),
+        ("g@http://a/?ids=1,2,b:2", "g", "http://a/?ids=1,2 b:2"),
         ("g@tls://a:1,tcp://b:2", "g", "tls://a:1 tcp://b:2"),
         ("g@wss://a/x,quic://b:2", "g", "wss://a/x quic://b:2"),
         ("g@wss://a/x,b:2,tcp://c:3", "g", "wss://a/x,b:2 tcp://c:3"),
@@ -51,7 +54,8 @@ fn an_ambiguous_target_is_refused() {
         "tls://g@a:1,tls://g@b:1",
         "wss://h/?user=a@b:1",
         "ssl://g@h:1",
-        "https://g@h:1",
+        "https://user:password@h:1",
+        "http://h/?user=a@b:1",
         "tls:/g@h:1",
     ] {
         assert_eq!(
@@ -70,6 +74,7 @@ fn a_plain_address_beside_an_encrypted_one_needs_its_scheme() {
         "wss://a,b:2?token=7",
         "tls://a:1,tcp://c:3,b:2",
         "ssl://a:1,b:2",
+        "https://a,b:2",
     ] {
         let expected = TargetError::Unencrypted("b:2".into());
         assert_eq!(text.parse::<Target>(), Err(expected), "{text}");
@@ -86,6 +91,8 @@ fn an_address_is_normalised() {
         ("Ws://h:7000/Nacp", "ws://h:7000/Nacp", "h:7000"),
         ("ws://[::1]", "ws://[::1]", "[::1]:80"),
         ("wss://h/", "wss://h", "h:443"),
+        ("HTTP://h/nacp", "http://h/nacp", "h:80"),
+        ("https://h/", "https://h", "h:443"),
         ("wss://h?token=7", "wss://h/?token=7", "h:443"),
         ("unix:///run/a", "unix:/run/a", ""),
     ] {
@@ -101,7 +108,7 @@ fn an_address_is_normalised() {
 #[test]
 fn an_invalid_address_is_a_permanent_error_that_names_the_cause() {
     for (text, cause) in [
-        ("http://h:1", "unknown scheme `http://`"),
+        ("ftp://h:1", "unknown scheme `ftp://`"),
         ("tls://h", "port is missing"),
         ("ws://", "address is empty"),
         (&format!("unix:{}", "x".repeat(108)), "path has 108 bytes"),

@@ -4,6 +4,7 @@
 mod addresses;
 mod proxy;
 mod slow;
+mod streamable;
 mod support;
 mod text;
 mod tls;

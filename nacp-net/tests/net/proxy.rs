@@ -12,17 +12,23 @@ use crate::support::{Server, dial};
 pub(crate) async fn proxy_to(server: &Server) -> Proxy {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("user:sesame@{}", listener.local_addr().unwrap());
-    let address = server.address.split_once("://").unwrap().1.to_owned();
+    let address = server.address.rsplit("://").next().unwrap().to_owned();
     tokio::spawn(async move {
-        let (mut near, mut head) = (BufReader::new(listener.accept().await?.0), String::new());
-        while near.read_line(&mut head).await? > 2 {}
-        if head.starts_with("CONNECT app.invalid:443 ") {
-            near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-            copy_bidirectional(&mut near, &mut TcpStream::connect(address).await?).await?;
+        while let Ok((near, _)) = listener.accept().await {
+            tokio::spawn(tunnel(near, address.clone()));
         }
-        std::io::Result::Ok(())
     });
     url.parse().unwrap()
+}
+
+async fn tunnel(near: TcpStream, address: String) -> std::io::Result<()> {
+    let (mut near, mut head) = (BufReader::new(near), String::new());
+    while near.read_line(&mut head).await? > 2 {}
+    if head.starts_with("CONNECT app.invalid:443 ") {
+        near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+        copy_bidirectional(&mut near, &mut TcpStream::connect(address).await?).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]

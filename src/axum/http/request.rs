@@ -1,14 +1,12 @@
 //! Reads the method, the address and the headers of a request.
 
 use std::borrow::Cow;
-use std::io;
 
 use axum::extract::Request;
-use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE, ORIGIN};
+use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderMap, Method, Uri};
 use nacp_jobs::Failure;
 use nacp_jobs::http::{Problem, Verb};
-use nacp_net::TransportError;
 use nacp_proto::{Headers, Text};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -84,19 +82,6 @@ fn decode(encoded: &str, what: &str) -> Result<Text, Problem> {
 
 fn not_text(what: &str) -> Problem {
     Problem::malformed(format!("{what} is not UTF-8"))
-}
-
-/// A browser sends no `Origin` for an embedded object, whose page could learn from its `load` event that a job exists.
-pub(super) fn check_site(headers: &HeaderMap) -> Result<(), TransportError> {
-    let site = headers.get("sec-fetch-site");
-    let is_foreign = site.is_some_and(|it| it == "cross-site" || it == "same-site");
-    match is_foreign && !headers.contains_key(ORIGIN) {
-        true => Err(TransportError::Io(io::Error::new(
-            io::ErrorKind::PermissionDenied,
-            "another site has embedded or linked this address",
-        ))),
-        false => Ok(()),
-    }
 }
 
 /// A page of another site can send other types without a preflight.

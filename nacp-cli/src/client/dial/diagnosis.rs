@@ -21,9 +21,6 @@ const NO_ANSWER: &str = "no response: check the address, that the host is up, an
 /// What to try when the resolver gets none.
 const NO_RESOLVER: &str = "the DNS server is not responding; try an IP address";
 
-/// What to try with a host that has only NASDK's HTTP transport.
-const OTHER_TRANSPORT: &str = "give the host a WebSocket or TCP listener, and use its address";
-
 /// Why there is no link.
 pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Failure {
     if let Some(error) = of_tls(error) {
@@ -34,7 +31,11 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
         ConnectError::Transport(cause @ TransportError::Proxy(error)) => {
             not_tunnelled(error, cause.is_permanent())
         }
-        ConnectError::Transport(TransportError::Io(_)) if seen.connected.is_some() => closed(),
+        ConnectError::Transport(error @ TransportError::Io(_))
+            if seen.connected.is_some() && error.http_status().is_none() =>
+        {
+            closed()
+        }
         ConnectError::Transport(error) => not_dialled(error, target),
         ConnectError::Fault { reason } => {
             let message = format!("not a NACP app: {reason}");
@@ -100,18 +101,20 @@ fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure
 /// There is no connection that NACP could be spoken on.
 fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     let mut failure = cannot_connect("unreachable", error.to_string());
+    if let Some(hint) = error
+        .http_status()
+        .and_then(|it| explain_status(it, &target.address))
+    {
+        return failure.hint(hint);
+    }
     let TransportError::Io(error) = error else {
         return failure;
     };
     let upgrade = error.get_ref().and_then(|it| it.downcast_ref());
     if matches!(upgrade, Some(UpgradeError::StreamableHttp)) {
         failure.needs_other_settings = true;
-        return failure.hint(OTHER_TRANSPORT);
-    }
-    if let Some(UpgradeError::Refused { status }) = upgrade
-        && matches!(status.as_u16(), 401 | 403)
-    {
-        return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
+        let address = target.address.to_string().replacen("ws", "http", 1);
+        return failure.hint(use_address(target, &address));
     }
     match (&target.address, error.kind()) {
         (
@@ -122,6 +125,9 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
         ) => {
             let url = url.parse::<SocketUrl>().ok();
             match url.as_ref().and_then(SocketUrl::host) {
+                Some(address) if target.address.is_http() => {
+                    failure.hint(try_without("HTTP", address))
+                }
                 Some(address) => failure.hint(try_without("WebSocket", address)),
                 None => failure,
             }
@@ -131,6 +137,24 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
         }
         _ => failure,
     }
+}
+
+/// Returns the hint for an HTTP status.
+fn explain_status(status: u16, place: &Place) -> Option<String> {
+    Some(match status {
+        401 | 403 => "if the host requires HTTP headers, pass --http-headers-file FILE".to_owned(),
+        _ if !place.is_http() => return None,
+        300..=399 => "redirects are not followed: use the address to which it redirects".to_owned(),
+        404 => "check the path, which is usually /nacp, and that a load balancer sends all requests of a client to one server".to_owned(),
+        426 => format!("it serves only WebSocket: use {}", place.to_string().replacen("http", "ws", 1)),
+        _ => return None,
+    })
+}
+
+/// Keeps the app's id, without which NASDK does not answer.
+fn use_address(target: &Target, address: &str) -> String {
+    let app = target.app.as_ref().map_or("APP", AppId::as_str);
+    format!("use {}@{address}", escaped(app))
 }
 
 fn try_without(protocol: &str, address: &Address) -> String {
@@ -180,7 +204,7 @@ pub(super) fn mention_proxy(failure: Failure, target: &Target, has_proxy: bool) 
         let is_web = target.places().any(|place| matches!(place, Place::Web(_)));
         Some(match is_web {
             true => "no proxy applies to this host: check https_proxy and no_proxy".to_owned(),
-            false => "the proxy applies only to ws:// and wss://".to_owned(),
+            false => "the proxy applies only to ws://, wss://, http:// and https://".to_owned(),
         })
     } else {
         let variable = urls.find_map(|url| Proxy::variable_for(&url));
@@ -330,9 +354,10 @@ pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8]) -> Failure {
 }
 
 /// Reports what [`stranger::is_streamable_http`] has found, with the exit code and reason of any other HTTP server.
-pub(super) fn streamable_http() -> Failure {
-    let message = UpgradeError::StreamableHttp.to_string();
-    Failure::new(Exit::Violation, "register", "not-nacp", message).hint(OTHER_TRANSPORT)
+pub(super) fn streamable_http(target: &Target) -> Failure {
+    let message = "the host serves Streamable HTTP instead of plain TCP";
+    let hint = use_address(target, &format!("http://{}/nacp", target.address));
+    Failure::new(Exit::Violation, "register", "not-nacp", message).hint(hint)
 }
 
 /// Reports the well-known server that [`stranger::name`] has found.

@@ -227,7 +227,10 @@ impl Plan {
             );
         }
         if !places().any(Place::is_web) {
-            typed.unused(&["proxy", "http-headers-file"], "without ws:// or wss://");
+            typed.unused(
+                &["proxy", "http-headers-file"],
+                "without ws://, wss://, http:// or https://",
+            );
         }
         if targets().all(|target| target.app.is_none()) {
             typed.unused(

@@ -203,7 +203,7 @@ impl Session {
     async fn report_stranger(&self, name: &str, remote: SocketAddr, deadline: Instant) -> Failure {
         let looking = running_time::timeout(LOOK, stranger::is_streamable_http(remote));
         if name == stranger::HTTP && timeout_at(deadline, looking).await == Ok(Some(true)) {
-            return diagnosis::streamable_http();
+            return diagnosis::streamable_http(&self.target);
         }
         diagnosis::not_nacp(name, &self.target)
     }
@@ -450,7 +450,8 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
         if matches!(error, RequestError::NotFound(_)) {
             failure.hint = Some("`nacp-cli ls` lists what the app offers".to_owned());
         } else if matches!(error, RequestError::Expired(_)) {
-            failure.hint = Some("the job may have run; the same call starts it again".to_owned());
+            let hint = "the earlier job may have run; to run this one, use a new key, or free an evicted one with `nacp-cli delete KEY`";
+            failure.hint = Some(hint.to_owned());
         } else if let Some(kind @ "dependency-failed") = failure.kind() {
             failure.hint = reasons::find(kind).map(|known| known.advice.to_owned());
         } else if why == "processor-rejected" {
