@@ -1,7 +1,7 @@
 //! Foreign peers, which lack the protocol extensions (specification, section 11).
 
 use nacp_link::{Event, LinkState, Request, Token};
-use nacp_proto::{Body, Headers, MessageId, RequestKind, Response};
+use nacp_proto::{Body, Headers, MessageId, RequestKind, Response, Signal};
 use nacp_test_support::link::{Hand, World, app, payload, quiet, secs};
 
 use crate::streams::ask;
@@ -350,4 +350,21 @@ fn such_a_pattern_is_refused_once_the_app_turns_out_to_be_foreign() {
     let hand = world.foreign(0, "a");
     assert_eq!(world.outcome(0, token), "not ok: not-exposed");
     assert_eq!(count(&world, &hand, "subscribe *:*:*"), 0);
+}
+
+#[test]
+fn a_signal_waits_for_the_ack_of_its_request() {
+    let (mut world, hand, _) = start();
+    hand.ack_all(&mut world, false);
+    let (_, job) = world.start(0, "a", "e1");
+    let (now, input) = (world.now(), Signal::Normal(payload("m1")));
+    world
+        .node(0)
+        .signal(now, &app("a"), &job, &input, None)
+        .unwrap();
+    world.run();
+    assert_eq!(hand.heard(&world).last(), Some(&"request e1"));
+    hand.ack(&mut world, &job);
+    world.run();
+    assert_eq!(hand.heard(&world).last(), Some(&"signal m1"));
 }

@@ -21,6 +21,7 @@ const INTRODUCED: &str = "9: messages go out behind the answer to our introducti
 const ABSENT: &str =
     "9: an app behind a gateway that does not answer our introduction gets no message";
 const NO_ROUTE: &str = "9: a request to an app that nobody knows is answered in its name";
+const ABORT_COPY: &str = "9.6.2: an abort that waits for its request is preceded by a copy";
 const HELD: &str = "9.1.7: a foreign app's message waits for an app that is offline";
 const SILENT: &str = "4.3.5: a message on a silent connection brings its link online";
 const WINDOW: &str = "5: no more than `queue_max_count` are out from the first un-ACKed one";
@@ -140,6 +141,7 @@ pub(crate) const DIFFERENCES: &[(&str, &str)] = &[
     ("f2-gateway-absent A: A-G 1 - request x", ABSENT),
     ("f2-gateway-absent A: A-G 1 - signal abort", ABSENT),
     ("f2-gateway-absent A: A-G 1 - request hi", ABSENT),
+    ("c1-signals cli: cli-srv 1 + signal abort", ABORT_COPY),
     ("f2-gateway-absent G: B-G 2 + request hi", HELD),
     (
         "g4-ack-timeout cli: cli-fake 1 + ack of request late",

@@ -2,7 +2,7 @@
 //!
 //! A gateway can lose or delay a request and deliver what follows it. The app would then acknowledge a signal or a notice, and
 //! discard it. So a signal waits until its request has left the outbox. An abort or a notice is urgent: it is sent at once, and again
-//! at that point.
+//! at that point. A foreign app likewise discards a signal that it reads together with its request.
 //!
 //! Likewise a resume waits until every earlier pause has left the outbox, and a pause for every earlier resume. The replay of a lost
 //! one would otherwise undo its successor.
@@ -21,7 +21,7 @@ use crate::out::{self, Out};
 use crate::peer::Peer;
 use crate::record::Record;
 
-/// A signal whose route is a gateway.
+/// A signal whose route is a gateway, or whose app is foreign.
 #[derive(Debug)]
 pub(super) struct RelayedSignal {
     place: Place,
@@ -108,7 +108,9 @@ impl Outbound {
     /// Returns the earliest end of the oldest record's ACK timeout, if that is a signal. The acceptance of a later record may have
     /// started the timeout while the signal was still waiting.
     pub(super) fn signal_deadline(&self, cx: &Context) -> Option<Instant> {
-        cx.state.gateway()?;
+        if !holds_signals(cx) {
+            return None;
+        }
         let (_, oldest) = self.outbox.iter().next()?;
         let sent = oldest
             .submitted_at
@@ -125,5 +127,10 @@ impl Outbound {
 }
 
 fn is_relayed_signal(cx: &Context, record: &Record) -> bool {
-    record.message_type == MessageType::Signal && cx.state.gateway().is_some()
+    record.message_type == MessageType::Signal && holds_signals(cx)
+}
+
+#[inline]
+fn holds_signals(cx: &Context) -> bool {
+    cx.state.gateway().is_some() || (cx.session.is_foreign() && !cx.config.is_strict())
 }
