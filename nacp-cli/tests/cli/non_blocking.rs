@@ -25,12 +25,7 @@ fn commands_wait_for_non_blocking_input() {
         ("emit", &served.target, "\n\n\n", "0 emitted"),
         ("mcp", &served.target, ping, "\"result\""),
         ("submit train - --lines", &hub.target, "a\nb\n", ": 2 "),
-        (
-            "submit train - --input csv",
-            &hub.target,
-            "a,b\n1,2\n",
-            ": 1 ",
-        ),
+        ("submit train - --header", &hub.target, "a,b\n1,2\n", ": 1 "),
     ];
     let failed = cases
         .into_iter()
