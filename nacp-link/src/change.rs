@@ -70,7 +70,7 @@ causes! {
     AckTimeout = "ack-timeout",
     /// A heartbeat was not answered in time.
     HeartbeatTimeout = "heartbeat-timeout",
-    /// An app behind a gateway may have lost its session; an introduction is checking.
+    /// An app behind a gateway may have lost its session, and an introduction is checking. Or a foreign app has moved to a new connection.
     Reintroduced = "reintroduced",
     /// The reconnect grace period expired.
     GraceEnded = "grace-ended",

@@ -433,7 +433,7 @@ impl Link {
 
     /// Returns the app's own connection, even if the link is offline because that is silent.
     pub(crate) fn connection(&self) -> Option<PeerId> {
-        self.own_peer().or(self.cx.state.silent_peer())
+        self.own_peer().or_else(|| self.cx.state.silent_peer())
     }
 
     pub(crate) fn gateway(&self) -> Option<LinkKey> {

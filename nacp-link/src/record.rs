@@ -47,10 +47,8 @@ impl Record {
 
     /// Returns whether an app may handle it twice without harm.
     pub(crate) fn is_idempotent(&self) -> bool {
-        match self.message_type {
-            MessageType::Request => self.repeat == Repeat::Always,
-            other => other == MessageType::Response,
-        }
+        self.message_type == MessageType::Response
+            || (self.message_type == MessageType::Request && self.repeat == Repeat::Always)
     }
 }
 

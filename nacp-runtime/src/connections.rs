@@ -80,7 +80,7 @@ impl Connections {
                 };
                 let (io, account) = (io(peer)?, node.account(peer).cloned());
                 io.sender.suggest_chunk_size(size);
-                let foreign_limit = (!native).then(|| node.max_foreign_message_bytes());
+                let foreign_limit = (!native).then(|| node.max_message_bytes());
                 io.command(Command::Registered {
                     foreign_limit,
                     account,

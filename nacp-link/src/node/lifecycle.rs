@@ -99,7 +99,7 @@ impl Node {
             return;
         };
         // A gateway that has given up on us still forwards, and only a register would mend that.
-        if !from.map_or(!link.session().is_gateway(), |from| from == link.app()) {
+        if !from.map_or_else(|| !link.session().is_gateway(), |from| from == link.app()) {
             return;
         }
         known.set_silent(false);
@@ -108,7 +108,11 @@ impl Node {
         if self.gateways.contains(key) {
             self.add_gateway(key);
         }
-        self.handle_direct(&app, peer);
+        // The app may have timed us out as well, and so have moved to the connection of a register that we have sent.
+        if !self.is_registering(&app) {
+            self.finish_dial(&app, peer);
+        }
+        self.handle_direct(&app);
         self.release_held(key);
     }
 
@@ -127,10 +131,10 @@ impl Node {
 
     pub(super) fn drop_link_and_close(&mut self, key: LinkKey, cause: Cause, how: Close) {
         self.close_silent(key, Cause::Fault);
-        self.discard_held(key);
         let Some(mut link) = self.links.remove(key) else {
             return;
         };
+        self.discard_held(key);
         self.admitted.remove(key);
         self.departed.insert(key, &link);
         let app = link.app().clone();

@@ -86,13 +86,9 @@ impl Memory {
         self.all.used()
     }
 
-    /// Returns the usage above which a gateway spares its memory.
-    const fn shortage_mark(&self) -> u64 {
-        self.mark / 4 * 3
-    }
-
+    /// Returns whether a gateway must spare its memory.
     pub(super) fn is_short(&self) -> bool {
-        self.used() > self.shortage_mark()
+        self.used() > self.mark / 4 * 3
     }
 
     /// Returns the growth in usage between two evictions.
@@ -140,15 +136,6 @@ impl Node {
     /// Returns the size of the largest message that other apps may send to this one, in bytes.
     pub fn max_message_bytes(&self) -> u64 {
         self.config.max_message_bytes.min(self.memory_max() / 8)
-    }
-
-    /// Returns the size above which a foreign app's message should be skipped, in bytes. A larger one could cost the app its link, and
-    /// would then be replayed (specification, 3.2.4).
-    #[doc(hidden)]
-    pub fn max_foreign_message_bytes(&self) -> u64 {
-        self.config
-            .max_message_bytes
-            .min(self.memory.shortage_mark())
     }
 
     /// Returns the account that is charged for memory held for a connection.

@@ -121,15 +121,19 @@ impl Node {
             return;
         }
         self.confirm_login(key);
+        self.finish_dial(&app, peer);
         self.choose_gateway(key);
-        self.handle_direct(&app, peer);
+        self.handle_direct(&app);
     }
 
-    /// Ends what has waited for an app, which is now online on its own connection.
-    pub(super) fn handle_direct(&mut self, app: &AppId, peer: PeerId) {
+    pub(super) fn is_registering(&self, app: &AppId) -> bool {
+        self.dials.is_registering(app)
+    }
+
+    /// Notes and announces that an app is online on its own connection.
+    pub(super) fn handle_direct(&mut self, app: &AppId) {
         self.refusals.remove(app);
         self.absences.remove(app);
-        self.finish_dial(app, peer);
         self.member_changed(app, true);
         self.announce(app);
     }

@@ -95,16 +95,26 @@ fn its_end_does_not_restart_the_grace_period() {
 }
 
 #[test]
-fn a_dial_ends_when_the_app_wakes() {
-    let (mut world, first, _) = blocked(quiet("b"));
-    let (second, connect) = world.dialled_by(0, "a");
-    first.ack_line(&mut world, "request slow");
-    world.run();
-    assert_eq!(world.outcome(0, connect), "connected a");
-    assert_eq!(
-        (first.is_open(&world), second.is_open(&world)),
-        (true, false)
-    );
+fn a_register_that_crosses_the_apps_waking_decides_which_connection_stays() {
+    for is_accepted in [false, true] {
+        let (mut world, first, _) = blocked(quiet("b"));
+        let (mut second, connect) = world.dialled_by(0, "a");
+        second.native = None;
+        first.ack_line(&mut world, "request slow");
+        world.run();
+        assert_eq!(world.state(0, "a"), Some(LinkState::Online));
+        match is_accepted {
+            true => drop(second.admit(&mut world)),
+            false => second.refuse(&mut world, "appId-in-use"),
+        }
+        world.run();
+        assert_eq!(world.outcome(0, connect), "connected a");
+        assert_eq!(world.state(0, "a"), Some(LinkState::Online));
+        assert_eq!(
+            (first.is_open(&world), second.is_open(&world)),
+            (!is_accepted, is_accepted)
+        );
+    }
 }
 
 #[test]

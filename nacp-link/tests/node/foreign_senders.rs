@@ -1,7 +1,7 @@
 //! A gateway and a foreign sender, which never replays a relayed message (specification, 9.1.6 to 9.1.8).
 
 use nacp_link::{Config, MessageReport};
-use nacp_proto::{Body, Decoded, RequestKind, Response};
+use nacp_proto::{Body, Decl, Decoded, RequestKind, Response};
 use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, app, id, ms, payload, quiet, secs};
 
 const PADDING: &str = "~";
@@ -171,4 +171,82 @@ fn it_is_read_again_when_that_destination_disconnects() {
     let (mut world, a, c) = congested();
     leave(&mut world, &c);
     assert!(!world.wires[a.wire].paused[ACCEPTOR]);
+}
+
+#[test]
+fn a_slow_reader_does_not_renew_the_pause_with_each_message() {
+    let (mut world, a, c) = congested();
+    for second in 1..=12 {
+        request(&mut world, &a, &format!("s{second}"), 6_000);
+        world.accept(c.wire, ACCEPTOR, 1);
+        world.advance_to(secs(second));
+        assert_eq!(
+            world.wires[a.wire].paused[ACCEPTOR],
+            second < 10,
+            "{second}"
+        );
+    }
+}
+
+#[test]
+fn a_refusal_waits_for_a_sender_that_is_offline() {
+    let (mut world, a, c) = start(quiet("g"));
+    leave(&mut world, &c);
+    request(&mut world, &a, "r1", 0);
+    world.advance(secs(100));
+    leave(&mut world, &a);
+    world.advance(secs(30));
+    let a = world.foreign(0, "a");
+    assert_eq!(relayed(&world, &a), ["answer r1: no-route"]);
+}
+
+#[test]
+fn a_held_answer_outlasts_its_sender_and_keeps_its_user() {
+    let mut world = World::with([quiet("g").is_gateway(true), quiet("c")]);
+    let wire = world.link(1, 0);
+    let a = world.foreign(0, "a");
+    let call = world.request(1, "a", "q1");
+    let reply = |world: &mut World, line, payload| {
+        world.run();
+        let response = Body::Response(Response::ok(a.last_id(world, line), payload));
+        let fresh = world.fresh_id();
+        a.say_as(world, fresh, &a.app, &app("c"), response);
+        world.run();
+    };
+    reply(&mut world, "introduce", Decl::default().to_payload());
+    world.cut(wire);
+    reply(&mut world, "request q1", payload("done"));
+    a.say(&mut world, Body::Unregister);
+    world.run();
+    assert_eq!(world.state(0, "a"), None);
+    world.link(1, 0);
+    assert_eq!(world.outcome(1, call), "ok done");
+}
+
+#[test]
+fn in_a_fabric_a_message_follows_its_destination_to_any_gateway() {
+    for (left, returned) in [(0, 1), (1, 0), (1, 1), (1, 2)] {
+        let mut world = World::with([(); 3].map(|()| quiet("g").is_gateway(true).has_fabric(true)));
+        let (a, c) = (world.foreign(0, "a"), world.native(left, "c"));
+        world.advance(secs(5));
+        leave(&mut world, &c);
+        world.advance(secs(1));
+        request(&mut world, &a, "r1", 0);
+        world.advance(secs(1));
+        let c = world.native(returned, "c");
+        world.advance(secs(1));
+        assert_eq!(relayed(&world, &c), ["request r1"], "{left} to {returned}");
+    }
+}
+
+#[test]
+fn in_a_fabric_a_held_request_fails_when_its_destination_is_dropped() {
+    let mut world = World::with([(); 2].map(|()| quiet("g").is_gateway(true).has_fabric(true)));
+    let (a, c) = (world.foreign(0, "a"), world.native(1, "c"));
+    world.advance(secs(5));
+    leave(&mut world, &c);
+    world.advance(secs(1));
+    request(&mut world, &a, "r1", 0);
+    world.advance(secs(120));
+    assert_eq!(relayed(&world, &a), ["answer r1: no-route"]);
 }

@@ -78,7 +78,7 @@ fn a_response_that_is_too_large_names_its_request_and_the_next_message_is_whole(
             Excess::Size,
             "large",
         );
-        assert_eq!(messages[1..], [next.clone()]);
+        assert_eq!((messages.len(), &messages[1]), (2, &next));
     }
 }
 

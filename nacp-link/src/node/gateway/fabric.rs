@@ -175,8 +175,8 @@ pub(crate) struct Fabric {
     others: HashMap<Instance, Remote>,
     /// Where the apps of the others are: an app with several connections where it came last.
     places: HashMap<AppId, Instance>,
-    /// Departed apps, and the end of their grace periods.
-    gone: HashMap<AppId, Instant>,
+    /// Departed apps, with their last gateways and the end of their grace periods.
+    gone: HashMap<AppId, (Instance, Instant)>,
     claims: HashMap<AppId, Claim>,
     /// Gateways that want to know whether an app here is alive.
     askers: HashMap<AppId, Vec<Instance>>,
@@ -300,6 +300,13 @@ impl Fabric {
         }
     }
 
+    /// Returns the gateway that has an app, or else the one that may still have its offline link.
+    pub(crate) fn last_place(&self, app: &AppId) -> Option<Instance> {
+        let gone = || self.gone.get(app).map(|(gateway, _)| gateway);
+        let gateway = self.places.get(app).or_else(gone);
+        gateway.copied().filter(|it| self.others.contains_key(it))
+    }
+
     /// Returns whether some gateway may not have listed its apps yet.
     pub(crate) fn is_new(&self, now: Instant) -> bool {
         self.knows_all.is_none_or(|at| now < at)
@@ -406,15 +413,15 @@ impl Fabric {
             self.places.insert(app.clone(), other);
             return;
         }
-        self.places.remove(app);
-        if let Some(until) = until.filter(|_| self.gone.len() < MAX_GONE) {
-            self.gone.insert(app.clone(), until);
+        let last = self.places.remove(app).zip(until);
+        if let Some(last) = last.filter(|_| self.gone.len() < MAX_GONE) {
+            self.gone.insert(app.clone(), last);
         }
     }
 
     /// Removes the gateways whose leases have expired, and returns their apps.
     pub(crate) fn expire_leases(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
-        self.gone.retain(|_, until| *until > now);
+        self.gone.retain(|_, (_, until)| *until > now);
         let mut gone = Vec::new();
         self.others.retain(|gateway, other| {
             let is_there = other.lease.is_none_or(|end| now < end);

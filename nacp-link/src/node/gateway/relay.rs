@@ -3,13 +3,12 @@
 
 use super::fabric::Place;
 use super::presence::promise;
+use crate::User;
 use crate::link::HEARTBEAT;
 use crate::node::*;
 use crate::out::is_aside;
 use crate::report::{MessageReport, Reason};
-use nacp_proto::{
-    Body, Decoded, EnvelopeRef, Excess, Lane, Message, MessageType, Payload, Response,
-};
+use nacp_proto::{Body, Decoded, EnvelopeRef, Excess, Lane, Message, MessageType, Response};
 
 /// A larger message overtakes nothing at a gateway. An ACK for 256 messages is smaller.
 const MAX_CONTROL_BYTES: usize = 16 << 10;
@@ -29,9 +28,9 @@ impl Node {
             // Only its ends have been kept.
             return self.fail_relayed(source, &decoded, Reason::TooLarge);
         }
-        let link = self.links.find(decoded.envelope().to);
-        let known = link.map(|(key, _)| key);
-        let is_here = link.and_then(|(_, link)| link.own_peer()).is_some();
+        let link = self.links.of(decoded.envelope().to);
+        let is_known = link.is_some();
+        let is_here = link.and_then(Link::own_peer).is_some();
         let is_watching = is_introduction(&decoded) && self.watch(peer, decoded.envelope().to);
         if is_here {
             return self.forward(Some(peer), source, Inbound { bytes, decoded });
@@ -44,19 +43,15 @@ impl Node {
         // An unregister must not wait for an unreachable app.
         let is_farewell = matches!(decoded.body(), Some(Body::Unregister));
         if !is_farewell && self.is_unreplayed(source, &decoded, bytes.len()) {
-            return match known {
-                Some(to) => self.hold(source, to, Inbound { bytes, decoded }),
-                None => self.fail_relayed(source, &decoded, Reason::NoRoute),
-            };
+            return self.relay_to_absent(source, Inbound { bytes, decoded });
         }
         self.drop_relayed(Some(peer), &decoded);
         let to = decoded.envelope().to;
         // A new gateway of a fabric must be asked again, since no notice says that an app is unknown.
         let is_sure = (self.fabric.as_ref()).is_none_or(|it| !it.is_new(self.out.now()));
         let is_watched = is_watching && is_sure && self.watchers.promise(self.out.now(), to);
-        if is_farewell || (known.is_none() && place == Place::Unknown) {
-            let payload = is_watched.then(promise);
-            self.refuse_relayed(peer, &decoded, Reason::NoRoute, payload);
+        if is_farewell || (!is_known && place == Place::Unknown) {
+            self.answer_no_route(peer, &decoded, is_watched);
         } else if is_watched {
             let notice = self.presence_of(to);
             self.send_presence(peer, to, notice);
@@ -65,8 +60,23 @@ impl Node {
 
     /// Forwards a message to a directly connected app, or drops it at capacity.
     pub(crate) fn forward(&mut self, from: Option<PeerId>, source: LinkKey, inbound: Inbound) {
+        self.forward_as(from, source, None, inbound);
+    }
+
+    /// `held` is the sender's user if the message has been held.
+    pub(super) fn forward_as(
+        &mut self,
+        from: Option<PeerId>,
+        source: LinkKey,
+        held: Option<&User>,
+        inbound: Inbound,
+    ) {
         let Inbound { bytes, decoded } = inbound;
+        let is_unreplayed = held.is_some() || self.is_unreplayed(source, &decoded, bytes.len());
         let link = self.links.of(decoded.envelope().to);
+        if is_unreplayed && link.and_then(Link::own_peer).is_none() {
+            return self.hold(source, Inbound { bytes, decoded });
+        }
         let is_too_large = link.is_some_and(|link| bytes.len() as u64 > link.max_message_bytes());
         let route = link
             .filter(|_| !is_too_large)
@@ -74,10 +84,12 @@ impl Node {
             .filter(|route| Some(*route) != from);
         let route = route.filter(|route| self.has_memory_to_relay(source, *route, &decoded));
         let (lane, share) = (lane_of(&decoded, bytes.len()), self.share_of(&decoded));
-        let is_unreplayed = self.is_unreplayed(source, &decoded, bytes.len());
-        let pushes_back = is_unreplayed && decoded.message_type() != Some(MessageType::Notify);
+        // A sender at another gateway cannot be slowed down.
+        let pushes_back =
+            is_unreplayed && from.is_some() && decoded.message_type() != Some(MessageType::Notify);
         let peer = route.and_then(|route| self.peers.get(route));
-        let peer = peer.filter(|peer| pushes_back || peer.may_relay(lane, source, share));
+        let peer = peer
+            .filter(|peer| pushes_back || held.is_some() || peer.may_relay(lane, source, share));
         let Some(route) = peer.map(|peer| peer.id()) else {
             return match (is_unreplayed, is_too_large) {
                 (true, true) => self.fail_relayed(source, &decoded, Reason::TooLarge),
@@ -87,7 +99,7 @@ impl Node {
         };
         let naming = match lane {
             Lane::Control => Ok(None),
-            Lane::Bulk => self.name_sender(route, &decoded, source),
+            Lane::Bulk => self.name_sender(route, &decoded, source, held),
         };
         let (Ok(naming), Some(peer)) = (naming, self.peers.get_mut(route)) else {
             return self.drop_relayed(from, &decoded);
@@ -129,27 +141,15 @@ impl Node {
         self.out.report_message(kind, peer, reason, decoded);
     }
 
-    /// Responds on behalf of a destination that the message does not reach, if its sender awaits a response.
-    pub(super) fn refuse_relayed(
-        &mut self,
-        peer: PeerId,
-        decoded: &Decoded,
-        why: Reason,
-        payload: Option<Payload>,
-    ) {
-        let kind = match (decoded, decoded.body()) {
-            (Decoded::Malformed(it), _) if it.message_type == MessageType::Request => it.kind,
-            (_, Some(Body::Request { kind, .. })) => Some(*kind),
-            (_, Some(Body::Subscribe { .. } | Body::Unregister)) => None,
-            _ => return,
+    /// Responds `no-route` on behalf of an unknown destination.
+    fn answer_no_route(&mut self, peer: PeerId, decoded: &Decoded, is_watched: bool) {
+        let Some(mut response) = refusal_of(decoded, Reason::NoRoute) else {
+            return;
         };
-        let EnvelopeRef { id, from, to, .. } = decoded.envelope();
-        let refusal = Response::not_ok(id.clone(), why.as_str());
-        let response = Response {
-            kind,
-            payload: payload.unwrap_or(refusal.payload),
-            ..refusal
-        };
+        if is_watched {
+            response.payload = promise();
+        }
+        let EnvelopeRef { from, to, .. } = decoded.envelope();
         let id = self.out.id();
         let message = self
             .out
@@ -158,6 +158,18 @@ impl Node {
             peer.send_control_message(&message, &mut self.out);
         }
     }
+}
+
+/// Returns the response that refuses a message, if its sender awaits one.
+pub(super) fn refusal_of(decoded: &Decoded, why: Reason) -> Option<Response> {
+    let kind = match (decoded, decoded.body()) {
+        (Decoded::Malformed(it), _) if it.message_type == MessageType::Request => it.kind,
+        (_, Some(Body::Request { kind, .. })) => Some(*kind),
+        (_, Some(Body::Subscribe { .. } | Body::Unregister)) => None,
+        _ => return None,
+    };
+    let refusal = Response::not_ok(decoded.envelope().id.clone(), why.as_str());
+    Some(Response { kind, ..refusal })
 }
 
 fn is_introduction(decoded: &Decoded) -> bool {

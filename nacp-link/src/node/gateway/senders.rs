@@ -47,11 +47,13 @@ pub(super) struct UnknownSender;
 
 impl Node {
     /// Returns as whom the receiver must know the sender of a message that is about to be queued, if it may need a notice.
+    /// `held` is the user of a foreign sender whose message has waited, since another may have its id by now.
     pub(super) fn name_sender(
         &mut self,
         route: PeerId,
         decoded: &Decoded,
         source: LinkKey,
+        held: Option<&User>,
     ) -> Result<Option<Box<Naming>>, UnknownSender> {
         let info = self.link_at(route).and_then(|link| link.session().info());
         let reads_senders = info.is_some_and(|info| info.reads_senders);
@@ -64,7 +66,8 @@ impl Node {
         if is_in_session && met.is_none() && !self.senders.forgotten.contains(&route) {
             return Err(UnknownSender);
         }
-        let Some((user, is_native)) = self.sender_of(from, source) else {
+        let held = held.map(|user| (Some(user), false));
+        let Some((user, is_native)) = held.or_else(|| self.sender_of(from, source)) else {
             // Its last messages may follow the news that it has left, but nothing may begin without its user.
             return (is_in_session || !reads_senders)
                 .then_some(None)
@@ -92,7 +95,7 @@ impl Node {
     }
 
     /// Returns a sender's user, if its gateway has named one, and whether it is native. `None` if it is no known member.
-    fn sender_of(&self, app: &AppId, source: LinkKey) -> Option<(Option<&User>, bool)> {
+    pub(super) fn sender_of(&self, app: &AppId, source: LinkKey) -> Option<(Option<&User>, bool)> {
         if let Some(link) = self.links.get(source) {
             return Some((link.user(), link.session().is_native()));
         }

@@ -146,6 +146,10 @@ impl Node {
     }
 
     fn handle_id_in_use(&mut self, peer: PeerId, id: DialId, app: &AppId) {
+        if let Some(own) = self.links.of(app).and_then(|link| link.own_peer()) {
+            // It has woken on its silent connection.
+            return self.finish_dial(app, own);
+        }
         let was_refused = self
             .dials
             .get_mut(id)
@@ -208,6 +212,10 @@ impl Node {
         }
         match self.open_link(app, true) {
             Some(key) => {
+                if self.links.own_peer(key).is_some() {
+                    // It has woken on its silent connection, and then moved to this one.
+                    self.take_offline(key, Cause::Reintroduced);
+                }
                 self.warn_if_evicted(app, &info);
                 if let Some(known) = self.peers.get_mut(peer).filter(|_| info.is_gateway) {
                     known.set_relay_window(RelayWindow::of(&info));
