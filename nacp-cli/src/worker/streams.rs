@@ -117,11 +117,11 @@ fn apply(
     newest: &watch::Sender<Option<Checkpoint>>,
     ctx: &JobContext,
 ) -> Result<(), UpdateError> {
-    if let Some(progress) = &update.progress {
-        ctx.progress(progress).map_err(ValueError::from)?;
-    }
     if update.checkpoint.is_some() {
         newest.send_replace(update.checkpoint);
+    }
+    if let Some(progress) = update.progress {
+        ctx.progress(&progress?).map_err(ValueError::from)?;
     }
     Ok(())
 }

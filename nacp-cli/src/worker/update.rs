@@ -14,9 +14,10 @@ use crate::value::{self, ValueError};
 pub(super) const MAX_LINE: usize = 1 << 20;
 
 /// One line.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Default)]
 pub(super) struct Update {
-    pub(super) progress: Option<Payload>,
+    /// An invalid one must not cost the checkpoint beside it.
+    pub(super) progress: Option<Result<Payload, ValueError>>,
     pub(super) checkpoint: Option<Checkpoint>,
 }
 
@@ -53,7 +54,7 @@ impl Update {
             let start = raw.get().as_ptr().addr() - masked.as_ptr().addr();
             let json = &text[start..][..raw.get().len()];
             match name.as_str() {
-                "progress" => update.progress = Some(value::payload(&non_finite::tag(json))?),
+                "progress" => update.progress = Some(value::payload(&non_finite::tag(json))),
                 "checkpoint" => update.checkpoint = Some(Checkpoint::new(json.to_owned())),
                 _ => return Err(UpdateError::Field(name)),
             }
@@ -75,8 +76,16 @@ mod tests {
     #[test]
     fn byte_order_marks_and_blank_lines_are_accepted() {
         let update = Update::parse("\u{feff} {\"progress\":1} ".as_bytes()).unwrap();
-        assert_eq!(update.progress, Payload::new(&1).ok());
-        assert_eq!(Update::parse(b" \t").unwrap(), Update::default());
+        assert_eq!(update.progress.unwrap().ok(), Payload::new(&1).ok());
+        let blank = Update::parse(b" \t").unwrap();
+        assert!(blank.progress.is_none() && blank.checkpoint.is_none());
+    }
+
+    #[test]
+    fn an_invalid_progress_leaves_the_checkpoint_of_its_line() {
+        let update = Update::parse(br#"{"progress": 1e-400, "checkpoint": 7}"#).unwrap();
+        assert!(update.progress.unwrap().is_err());
+        assert_eq!(update.checkpoint.unwrap().json(), b"7");
     }
 
     #[test]
