@@ -268,7 +268,7 @@ class Client(Peer):
     def results(self, *, timeout: Duration | None = None, **query: Unpack[Query]) -> Iterator[Outcome]:
         """Yields a hub's jobs with their arguments and outcomes, oldest first, without waiting for unfinished ones.
 
-        At the end it warns if the selected `batch` has lost outcomes, which `batches` counts.
+        At the end it raises `Expired` if the selected `batch` has lost outcomes, which `batches` counts.
         """
         return _items(self._core.results(query, timeout))
 

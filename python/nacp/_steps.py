@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Generic, Protocol, TypeVar
 
 from . import _native
-from ._errors import NotFound, Refused
+from ._errors import Expired, NotFound, Refused
 from ._records import Selected, Submitted
 from ._timeouts import Request
 from ._values import decode, encode
@@ -72,13 +72,13 @@ class Pages(_Selecting, Generic[T]):
             return self._ask(lambda: self._fetch(fields), self._advance)
         for field in self._mistakes():
             warnings.warn(_describe_unknown(self._fields, field, self._hub), stacklevel=3)
-        if self._lost:
-            batch = self._fields["batch"]
-            warnings.warn(f"{self._lost} outcomes of the batch {batch!r} have expired or been evicted", stacklevel=3)
-        if self._has_jobs and "batch" in self._unknown:
-            warnings.warn(f"the rest of the batch {self._fields['batch']!r} is gone from the hub", stacklevel=3)
         if self._denied:
             raise Refused(f"{self._denied} jobs were left out, since this app may not watch them", "forbidden")
+        batch = self._fields.get("batch")
+        if self._lost:
+            raise Expired(f"{self._lost} outcomes of the batch {batch!r} have expired or been evicted", "expired")
+        if self._has_jobs and "batch" in self._unknown:
+            raise Expired(f"the rest of the batch {batch!r} is gone from the hub", "expired")
         return None
 
     def _advance(self, cbor: bytes) -> list[T]:

@@ -95,17 +95,14 @@ def test_a_job_on_a_killed_worker_says_that_it_is_unreachable(hub, farm):
     assert queue.workers == [nacp.WorkerInfo(app="w", running=1, slots=0, is_unreachable=True)]
 
 
-def test_a_batch_counts_its_expired_outcomes_and_results_warns_of_them(api, store):
+def test_a_batch_counts_its_expired_outcomes_and_results_raises_for_them(api, store):
     hub = complete(api.start_hub(store, ["echo"], keep_results=timedelta(milliseconds=50)))
     complete(hub.submit("echo", [1, 2, 3], key=str, batch="june"))
     complete(hub.submit("echo", [4], key=str, batch="june", delay=3600))
     complete(hub.abort(stage="queued"))
     until(lambda: complete(hub.batches("june"))[0].aborted == 0)
     assert [(it.lost, it.lost_unsuccessful, it.delayed) for it in complete(hub.batches("june"))] == [(3, 3, 1)]
-    with (
-        pytest.warns(UserWarning, match=r"^3 outcomes of the batch 'june' have expired or been evicted$"),
-        pytest.raises((StopIteration, StopAsyncIteration)),
-    ):
+    with pytest.raises(nacp.Expired, match=r"^3 outcomes of the batch 'june' have expired or been evicted$"):
         complete(hub.results(batch="june", stage="aborted"))
     complete(hub.close())
 

@@ -168,15 +168,16 @@ def test_a_mistyped_name_warns_and_selects_nothing(hub):
     assert [it.is_unknown_name for it in reports] == [True, True, True, True, False]
 
 
-def test_a_batch_that_goes_between_two_pages_warns(hub):
+def test_a_batch_that_goes_between_two_pages_is_an_error(hub):
     # One more than a page.
     hub.submit("echo", range(257), batch="june")
     hub.abort(batch="june")
     results = hub.results(batch="june")
     next(results)
     assert hub.delete(batch="june").applied == 257
-    with pytest.warns(UserWarning, match=r"^the rest of the batch 'june' is gone from the hub$"):
-        assert len(list(results)) == 255
+    assert len([next(results) for _ in range(255)]) == 255
+    with pytest.raises(nacp.Expired, match=r"^the rest of the batch 'june' is gone from the hub$"):
+        next(results)
 
 
 def test_the_jobs_of_a_retired_name_can_still_be_selected(tmp_path):
