@@ -58,7 +58,7 @@ fn a_status_is_reported_with_a_hint() {
         ),
         (
             "403 Forbidden",
-            "if the host requires HTTP headers, pass --http-headers-file FILE",
+            "the host may require other HTTP headers: see --http-headers-file",
         ),
         (
             "426 Upgrade Required",

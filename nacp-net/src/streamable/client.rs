@@ -36,7 +36,7 @@ use crate::tcp::Dialler;
 use crate::url::SocketUrl;
 use crate::ws::WebEndpoint;
 
-/// How long the GET is still read after a POST has failed. A server that has closed the session may have said why.
+/// How long one direction is still read after the other has ended. A server that has closed the session may have said why.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How long a POST waits for a large message of a server without backpressure. That server waits for ACKs meanwhile.
@@ -83,6 +83,8 @@ pub(crate) async fn dial(
         is_behind: (!has_backpressure).then(|| watch::Sender::new(false)),
         received: AtomicU64::new(0),
         has_replied: AtomicBool::new(false),
+        is_posting: AtomicBool::new(false),
+        has_ended: AtomicBool::new(false),
     };
     tokio::spawn(session.run(download, outlet, Poster::new(redial, requests), pace));
     Ok(channel)
@@ -101,6 +103,10 @@ struct Session {
     received: AtomicU64,
     /// Whether the server has taken a POST that began after its first bytes.
     has_replied: AtomicBool,
+    /// Whether a POST waits for its status.
+    is_posting: AtomicBool,
+    /// Whether the server has ended the body of the GET. A broken connection does not set it.
+    has_ended: AtomicBool,
 }
 
 impl Session {
@@ -110,9 +116,16 @@ impl Session {
             () = self.inlet.closed() => Ok(()),
             outcome = self.exchange(download, outlet, poster, pace) => outcome,
         };
-        let (received, has_replied) = (self.received.into_inner(), self.has_replied.into_inner());
+        let is_cut_short = self.is_behind.is_some()
+            && self.has_ended.into_inner()
+            && !self.has_replied.into_inner();
         let overflows = &self.history.overflows;
-        overflows.handle_end(Instant::now(), self.url, received, has_replied);
+        overflows.handle_end(
+            Instant::now(),
+            self.url,
+            self.received.into_inner(),
+            is_cut_short,
+        );
         if let Err(error) = outcome {
             // It fails only if the connection is gone too.
             let _ = self.inlet.send(Err(error)).await;
@@ -127,10 +140,17 @@ impl Session {
         pace: Pace,
     ) -> io::Result<()> {
         let mut receiving = pin!(self.receive(download));
+        let mut sending = pin!(self.send(outlet, poster, pace));
         let error = tokio::select! {
             biased;
-            ended = &mut receiving => return ended,
-            sent = self.send(outlet, poster, pace) => match sent {
+            ended = &mut receiving => {
+                // NASDK ends the GET before it refuses a POST as too large.
+                if self.has_ended.load(Relaxed) && self.is_posting.load(Relaxed) {
+                    let _ = timeout(LINGER, sending).await;
+                }
+                return ended;
+            }
+            sent = &mut sending => match sent {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             },
@@ -146,9 +166,10 @@ impl Session {
             }
             self.received.fetch_add(bytes.len() as u64, Relaxed);
             if self.inlet.send(Ok(bytes)).await.is_err() {
-                break;
+                return Ok(());
             }
         }
+        self.has_ended.store(true, Relaxed);
         Ok(())
     }
 
@@ -162,12 +183,17 @@ impl Session {
                 Err(_) => Bytes::new(),
             };
             let (size, is_reply) = (body.len(), self.received.load(Relaxed) > 0);
+            self.is_posting.store(true, Relaxed);
             let (status, took) = poster.post(body).await?;
+            self.is_posting.store(false, Relaxed);
             if status == StatusCode::PAYLOAD_TOO_LARGE {
                 self.history.ceilings.handle_refused(&self.url, size);
             }
             if !status.is_success() {
                 return Err(StreamableHttpError::Refused { status }.into());
+            }
+            if self.has_ended.load(Relaxed) {
+                return Ok(());
             }
             self.has_replied.fetch_or(is_reply, Relaxed);
             pace.handle_posted(Instant::now(), size, took);

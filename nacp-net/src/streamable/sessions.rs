@@ -12,7 +12,8 @@ use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, stream};
 use nacp_transport_tcp::deadline::timeout;
 use nacp_transport_ws::http::header::{
-    CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, ORIGIN,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use nacp_transport_ws::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use tokio::sync::watch;
@@ -38,7 +39,8 @@ const LINGER: Duration = Duration::from_secs(5);
 /// The body of a session's GET. Dropping it ends the session.
 type Download = BoxStream<'static, Result<Bytes, Infallible>>;
 
-/// The Streamable HTTP sessions of one route. Each is a connection of the app, whose limits therefore bound their number.
+/// The Streamable HTTP sessions of one route. Each lasts as long as the response to its GET, which a client that has stopped reading can hold
+/// open until the HTTP server closes that socket.
 #[derive(Clone)]
 pub struct Sessions {
     table: Arc<Mutex<HashMap<HeaderValue, Session>>>,
@@ -48,6 +50,8 @@ pub struct Sessions {
 
 struct Session {
     inlet: Inlet,
+    /// Whether the policy knows the client as a page.
+    has_origin: bool,
     is_posting: bool,
     posted_at: Instant,
     /// Dropping it interrupts a POST.
@@ -86,8 +90,10 @@ impl Sessions {
         getrandom::fill(&mut random)?;
         let mut id = HeaderValue::try_from(HEXLOWER.encode(&random)).map_err(io::Error::other)?;
         let (pipe, inlet, outlet) = pipe(MAX_UNSENT);
+        let channel = checked.without_upgrade(pipe);
         let session = Session {
             inlet,
+            has_origin: channel.proof.origin.is_some(),
             is_posting: false,
             posted_at: Instant::now(),
             is_open: watch::Sender::new(()),
@@ -111,7 +117,7 @@ impl Sessions {
         headers.extend(fixed.map(|(name, value)| (name, HeaderValue::from_static(value))));
         id.set_sensitive(true);
         headers.insert(SESSION, id);
-        Ok((checked.without_upgrade(pipe), response))
+        Ok((channel, response))
     }
 
     /// Passes the body of a POST to its session, as fast as that reads, and returns the status of the response.
@@ -163,6 +169,10 @@ impl Sessions {
         let mut table = self.table();
         let session = table.get_mut(id).filter(|it| !it.inlet.is_closed());
         let session = session.ok_or(StatusCode::NOT_FOUND)?;
+        // A page can disguise its GET as a program's, but a browser names the origin of every POST.
+        if headers.contains_key(ORIGIN) && !session.has_origin {
+            return Err(StatusCode::FORBIDDEN);
+        }
         if !has_media_type(headers) {
             return Err(StatusCode::UNSUPPORTED_MEDIA_TYPE);
         }

@@ -354,16 +354,42 @@ async fn the_next_post_waits_a_second_for_a_large_message_of_such_a_server() {
 #[tokio::test]
 async fn after_the_status_413_later_sessions_post_half_as_much() {
     let mut site = Site::start().await;
-    for size in [16 << 10, 8 << 10] {
+    // NASDK ends the GET first, and a proxy does not.
+    for (size, is_get_first) in [(16 << 10, false), (8 << 10, true), (4 << 10, false)] {
         let (mut stream, mut get) = site.open().await;
         assert_eq!(stream.write(&vec![0; 1 << 20]).await.unwrap(), size);
         let mut posts = site.accept().await;
         assert_eq!(posts.request().await.1.len(), size);
+        if is_get_first {
+            get.chunk(b"").await;
+            // The client closes the GET once it has read the end.
+            get.assert_closed().await;
+        }
         posts
             .write("HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n")
             .await;
         posts.assert_closed().await;
-        get.chunk(b"").await;
+    }
+}
+
+#[tokio::test]
+async fn a_broken_connection_or_a_server_with_backpressure_earns_no_rest() {
+    let waiting = OPENED.replace("Connection:", "x-nact-backpressure: 1\r\nConnection:");
+    for (head, is_broken) in [(OPENED, true), (&*waiting, false)] {
+        let mut site = Site::start().await;
+        for _ in 0..4 {
+            let (dialled, mut get, _) = site.dial(head, &[PREFACE]).await;
+            let mut stream = dialled.unwrap().into_stream();
+            let replay = async move {
+                get.chunk(&vec![0; 1 << 20]).await;
+                if !is_broken {
+                    get.chunk(b"").await;
+                }
+            };
+            let mut sink = tokio::io::sink();
+            let ((), read) = tokio::join!(replay, tokio::io::copy(&mut stream, &mut sink));
+            assert_eq!(read.ok(), (!is_broken).then_some(1 << 20));
+        }
     }
 }
 

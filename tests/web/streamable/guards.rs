@@ -107,6 +107,15 @@ async fn a_page_of_the_same_origin_is_known_as_a_page() {
 }
 
 #[tokio::test]
+async fn a_page_cannot_post_to_a_session_that_the_policy_knows_as_a_programs() {
+    let (site, _applicants) = watched().await;
+    let (_get, post) = site.open("").await;
+    let page = format!("{post}origin: https://app.example\r\n");
+    assert_eq!(site.status("POST", &page, &register("page")).await, 403);
+    assert_eq!(site.status("POST", &post, &register("program")).await, 204);
+}
+
+#[tokio::test]
 async fn without_a_policy_every_request_must_come_from_this_machine() {
     let site = Site::start(|it| it).await;
     let (_get, post) = site.open("").await;

@@ -142,7 +142,7 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
 /// Returns the hint for an HTTP status.
 fn explain_status(status: u16, place: &Place) -> Option<String> {
     Some(match status {
-        401 | 403 => "if the host requires HTTP headers, pass --http-headers-file FILE".to_owned(),
+        401 | 403 => "the host may require other HTTP headers: see --http-headers-file".to_owned(),
         _ if !place.is_http() => return None,
         300..=399 => "redirects are not followed: use the address to which it redirects".to_owned(),
         404 => "check the path, which is usually /nacp, and that a load balancer sends all requests of a client to one server".to_owned(),
@@ -340,7 +340,7 @@ fn silent(target: &Target, limit: Duration) -> Failure {
              NASDK gateway, use APP@GATEWAY@HOST:PORT. The app may also be frozen, or the \
              port may belong to another program"
         ),
-        None => "a NASDK app responds only to its own app id: use APP@HOST:PORT. The app may \
+        None => "a NASDK app responds only to its own app id: use APP@ADDRESS. The app may \
              also be frozen, or the port may belong to another program"
             .to_owned(),
     })

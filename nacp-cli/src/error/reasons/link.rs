@@ -176,7 +176,7 @@ pub(super) const LINK: &[Known] = &[
          wrong.",
         heals: "Not by itself.",
         advice: "use an allowed app id (--as), with its certificate (--keys) or credential \
-         (--auth-file)",
+         (--auth-file, or --http-headers-file at a URL)",
     },
     Known {
         word: "multi-gateway",
@@ -204,7 +204,7 @@ pub(super) const LINK: &[Known] = &[
         met: Met::Register,
         meaning: "The connection was established, but registration timed out.",
         heals: "Not by itself, unless the app was only busy.",
-        advice: "check the app id: a NASDK app responds only to its own, so use APP@HOST:PORT",
+        advice: "check the app id: a NASDK app responds only to its own, so use APP@ADDRESS",
     },
     Known {
         word: "expect-mismatch",

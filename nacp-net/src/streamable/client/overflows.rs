@@ -38,18 +38,18 @@ impl Overflows {
         (now < until).then(|| until - now)
     }
 
-    /// Notes how many bytes a session has received, and whether the server has taken any reply to them.
+    /// Notes how many bytes a session has received, and whether a server without backpressure has ended it before taking any reply.
     pub(super) fn handle_end(
         &self,
         now: Instant,
         url: SocketUrl,
         received: u64,
-        has_replied: bool,
+        is_cut_short: bool,
     ) {
         let mut all = self.lock();
         all.retain(|_, strikes| now < strikes.until + REST);
         let earlier = all.remove(&url).map_or(0, |strikes| strikes.count);
-        if has_replied || received < MIN_BYTES {
+        if !is_cut_short || received < MIN_BYTES {
             return;
         }
         let count = earlier.saturating_add(1);
@@ -75,14 +75,14 @@ impl Overflows {
 mod tests {
     use super::*;
 
-    const OVERFLOW: (u64, bool) = (4 << 20, false);
+    const OVERFLOW: (u64, bool) = (4 << 20, true);
 
     /// Returns the seconds of rest after each session, the next of which follows that rest.
     fn rests(sessions: &[(u64, bool)]) -> Vec<u64> {
         let (overflows, mut now) = (Overflows::default(), Instant::now());
         let url: SocketUrl = "http://a".parse().unwrap();
-        let rests = sessions.iter().map(|&(received, has_replied)| {
-            overflows.handle_end(now, url.clone(), received, has_replied);
+        let rests = sessions.iter().map(|&(received, is_cut_short)| {
+            overflows.handle_end(now, url.clone(), received, is_cut_short);
             assert_eq!(overflows.rest(now, &"http://b".parse().unwrap()), None);
             let rest = overflows.rest(now, &url).unwrap_or_default();
             now += rest;
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_session_with_a_reply_or_with_few_bytes_resets_the_count() {
-        for other in [(4 << 20, true), (64 << 10, false)] {
+        for other in [(4 << 20, false), (64 << 10, true)] {
             let sessions = [OVERFLOW, OVERFLOW, other, OVERFLOW, OVERFLOW];
             assert_eq!(rests(&sessions), [0; 5]);
         }
