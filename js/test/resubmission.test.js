@@ -190,6 +190,22 @@ test("gaps are unknown with a worker that does not number its parts", async (t) 
   assert.deepEqual([job.missedParts, job.repeatedParts], [undefined, undefined]);
 });
 
+test("a foreign worker ignores the key, so a job that may have started there is not sent again", async (t) => {
+  const advance = virtualTime(t);
+  const { app, connect } = scenario(t, { heartbeatInterval: Infinity, grace: 1000 });
+  const wire = await connect({});
+  const link = app.links.get("peer");
+  const [once, repeatable] = [link.run("pay", 1, { key: "a" }), link.run("film", 2, { key: "b", idempotent: true })];
+  const outcome = assert.rejects(once.response(), { reason: "peer-gone", mayHaveRun: true });
+  [once, repeatable].forEach(({ id }) => ack(wire, id));
+  wire.cut();
+  await advance(1000);
+  const next = await connect({});
+  await settled();
+  assert.deepEqual([requestsTo(next, "pay").length, requestsTo(next, "film").length], [0, 1]);
+  await outcome;
+});
+
 test("the abort of a hub's job without a key completes when it is committed", async (t) => {
   const session = await caller(t, { key: undefined, status: { isStored: true } });
   const abort = watch(session.job.abort());

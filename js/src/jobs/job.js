@@ -56,6 +56,8 @@ export class Job extends Stream {
   #hasOutcome = false;
   /** Whether a hub has confirmed the latest request, which it therefore knows. */
   #isConfirmed = false;
+  /** Whether the latest request could run the job twice if it were repeated, because its worker ignores keys (specification, 15.3.9). */
+  #isKeyIgnored = false;
   #probeInterval = Infinity;
 
   /** Whether the worker has accepted the latest request. */
@@ -151,6 +153,7 @@ export class Job extends Stream {
       } catch (error) {
         const isBusy = isResubmission ? error.payload?.isUnavailable === true : this.#signals.canRewind && isUnavailable(error.reason, error.payload);
         if (!key || !(isBusy || MAY_COME_BACK.has(error.reason))) throw error;
+        if (this.#isKeyIgnored && error.mayHaveRun && !this.#submission.isAborted) throw error;
         this.lose(error.reason);
         if (isBusy) await this.#link.sleep(Math.min(UNAVAILABLE_DELAY, until - performance.now()));
         // The form of the next request depends on the worker, which is known only while the link exists.
@@ -214,6 +217,7 @@ export class Job extends Stream {
     if (mode === "abort") this.#submission.id ??= this.id;
     const { target, payload } = this.#isJoin ? { target: name, payload: argument } : this.#submission.request(worker, name, argument, scheduling);
     this.#hasOutcome = this.#isConfirmed = this.#isRequestAccepted = false;
+    this.#isKeyIgnored = this.#link.isForeign && !idempotent && !this.#isJoin;
     const options = { key, headers, idempotent, timeout: until - performance.now(), job: this, giveBack, login: this.#login };
     const response = this.#link.ask("event", target, payload, options);
     // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
