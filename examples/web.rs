@@ -133,6 +133,7 @@ pub(crate) async fn serve(
         result = signal::ctrl_c() => result?,
         _ = terminate.recv() => {}
     }
+    // With clients on Streamable HTTP, drain first: they need new requests to finish their calls.
     drop(stop_listening);
     // Pages move to the successor when the drain begins, so it must not wait for axum's responses.
     _ = tokio::join!(app.drain(LIMIT), timeout(LIMIT, server));

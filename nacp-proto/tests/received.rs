@@ -1,6 +1,6 @@
 //! `Payload::from_received` accepts the same payloads as the message decoder.
 
-use nacp_proto::{AppId, Body, Message, MessageId, Payload, Response};
+use nacp_proto::{AppId, Body, Decoded, Message, MessageId, Payload, Response};
 
 #[test]
 fn a_payload_can_be_rebuilt_exactly_if_it_can_be_received() {
@@ -25,7 +25,8 @@ fn a_payload_can_be_rebuilt_exactly_if_it_can_be_received() {
         (vec![1, 2], false),
     ] {
         let received = Message::decode(&[before, &cbor, after].concat().into());
-        assert_eq!(received.is_ok(), is_valid, "{cbor:x?}");
+        let is_received = matches!(received, Ok(Decoded::Message(_)));
+        assert_eq!(is_received, is_valid, "{cbor:x?}");
         let rebuilt = Payload::from_received(cbor.clone()).ok();
         assert_eq!(
             rebuilt.as_ref().map(Payload::as_cbor),

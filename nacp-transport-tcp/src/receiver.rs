@@ -139,7 +139,8 @@ impl Receiver {
     }
 
     /// Lifts the limit on bytes received before a register. Call it when the peer's app is bound,
-    /// or at once for a trusted peer. Until then, a message above 1 MiB by default ends the connection.
+    /// or at once for a trusted peer. Until then, a message above 1 MiB by default ends the connection. A smaller one above the
+    /// maximum does so only if it is the first, and is otherwise [skipped](Self::skip_messages_above), since the peer may be foreign.
     pub fn registered(&mut self) {
         self.is_registered = true;
         self.decoder.handle_registered();

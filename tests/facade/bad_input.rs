@@ -182,7 +182,7 @@ async fn a_frame_that_ends_with_its_stream_is_a_fault_and_a_whole_one_before_it_
 }
 
 #[tokio::test]
-async fn a_payload_that_is_nested_too_deep_is_refused_with_one_report() -> Outcome {
+async fn a_payload_that_is_nested_too_deep_fails_only_its_call() -> Outcome {
     // Arrays in arrays, and tags on tags, from an app that has registered.
     for nesting in [0x81, 0xc1] {
         let (server, healthy, addr) = besieged().await?;
@@ -195,7 +195,8 @@ async fn a_payload_that_is_nested_too_deep_is_refused_with_one_report() -> Outco
             "echo",
             nacp::Payload::new("here")?,
         );
-        let bytes = hand.message(fresh_id(), marked).encode().to_bytes();
+        let id = fresh_id();
+        let bytes = hand.message(id.clone(), marked).encode().to_bytes();
         let at = bytes
             .windows(5)
             .position(|window| window == b"\x64here")
@@ -207,15 +208,23 @@ async fn a_payload_that_is_nested_too_deep_is_refused_with_one_report() -> Outco
         hand.sender
             .queue(Lane::Bulk, bytes::Bytes::from(deep).into())?;
         hand.sender.flush();
+        let why = Some("malformed".into());
         assert_eq!(
-            within("the fault", peer_error(&mut events)).await,
-            "decode-failed"
+            hand.answer_to(&id).await.outcome,
+            nacp::proto::Outcome::NotOk { why }
         );
-        hand.rest().await;
+        assert!(hand.is_answered().await);
         assert_eq!(healthy.request::<u32>("server", "echo", &1).await?, 1);
+        let mut errors = Vec::new();
         while let Some(Some(event)) = futures_util::FutureExt::now_or_never(events.next()) {
-            assert_ne!(&*event.name, "nact:peer:error", "one report");
+            errors.extend(
+                event
+                    .name
+                    .ends_with(":error")
+                    .then(|| event.name.to_string()),
+            );
         }
+        assert_eq!(errors, ["nacp:internal:message:error"]);
     }
     Ok(())
 }

@@ -135,7 +135,7 @@ pub(crate) const DIFFERENCES: &[(&str, &str)] = &[
         INTRODUCED,
     ),
     (
-        "f2-gateway-absent G: A-G 1 + no-route to request x",
+        "f2-gateway-absent G: A-G 1 + no-route to no-route to request x",
         NO_ROUTE,
     ),
     ("f2-gateway-absent A: A-G 1 - request x", ABSENT),
@@ -352,7 +352,7 @@ pub(crate) const DIFFERENCES: &[(&str, &str)] = &[
 
 pub(crate) const HAND_MADE: &[(&str, &str)] = &[
     (
-        "other-to-at-gateway srv: raw-srv 1 + no-route to request ping",
+        "other-to-at-gateway srv: raw-srv 1 + no-route to no-route to request ping",
         NO_ROUTE,
     ),
     (

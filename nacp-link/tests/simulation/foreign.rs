@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use nacp_link::Config;
+use nacp_link::{Config, LinkState};
 use nacp_proto::{Body, Decl, Message, MessageId, Payload, Response};
 use nacp_test_support::link::{
     ACCEPTOR, Dice, Hand, Intake, World, ack, app, ms, payload, secs, text_of,
@@ -144,11 +144,14 @@ fn run(seed: u64) -> bool {
             if has_outage {
                 world.cut(*wire);
                 pass(&mut world, &mut foreign, time);
-                *wire = world.link(CALLER, GATEWAY);
             } else {
                 world.set_intake(*wire, ACCEPTOR, Intake::Stalled);
                 pass(&mut world, &mut foreign, time);
                 world.set_intake(*wire, ACCEPTOR, Intake::Open);
+            }
+            // A stall during the first introduction also costs the connection, and this caller does not redial by itself.
+            if world.state(CALLER, "g") != Some(LinkState::Online) {
+                *wire = world.link(CALLER, GATEWAY);
             }
         }
         pass(&mut world, &mut foreign, secs(130));

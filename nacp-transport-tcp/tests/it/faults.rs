@@ -166,11 +166,20 @@ async fn the_limit_for_strangers_names_the_call_that_lifts_it() {
 async fn largest_message_can_be_set() {
     let limits = ReassemblyLimits::default().max_message_bytes(500);
     let options = Options::default().limits(limits);
-    let bytes = [framed(encoded(1, 100), 4096), framed(encoded(2, 500), 4096)].concat();
+    let [small, large] = [100, 500].map(|size| framed(encoded(1, size), 4096));
     assert_eq!(
-        attack(&options, &bytes).await,
-        (vec![1], "message-too-large")
+        attack(&options, &large).await,
+        (vec![], "message-too-large")
     );
+
+    let (mut near, far) = tokio::io::duplex(4096);
+    let mut end = End::over(far, &options);
+    end.receiver.registered();
+    near.write_all(&[small, large].concat()).await.unwrap();
+    let batch = soon(end.try_recv()).await.unwrap().unwrap();
+    assert_eq!(Vec::from_iter(batch.iter().map(number_of)), [1]);
+    let fault = soon(end.try_recv()).await.err().unwrap();
+    assert_eq!(fault.reason(), "message-too-large");
 }
 
 #[tokio::test]
