@@ -29,8 +29,12 @@ export const TABLE = {
   maxKeyBytes: ["processor-rejected", (n, { client }) => client.request({ kind: "event", key: text(n) })],
   // The name and the CBOR heads take 6 bytes.
   maxHeaderBytes: ["malformed", (n, { client }) => client.request({ headers: { h: text(n - 6) } })],
-  // The message itself is the first level.
-  maxDepth: ["closed", (n, { client }) => client.request({}, { raw: new Uint8Array(n).fill(0x81, 0, n - 1) })],
+  // The message itself is the first level. A native app knows the limit, and may lose its connection instead.
+  maxDepth: ["malformed", async (n, { dial }) => {
+    const foreign = dial();
+    assert.equal(await foreign.call("register", { payload: { isGateway: false, decl: { events: [], abilities: [] } } }), "ok");
+    return foreign.request({}, { raw: new Uint8Array(n).fill(0x81, 0, n - 1) });
+  }],
   maxDeclBytes: ["limit-reached", (n, { dial }) => dial().register({ decl: declaration(n) })],
   maxPatternBytes: ["limit-reached", (n, { client }) => client.subscribe(text(n))],
   maxSubscriptions: ["limit-reached", async (n, { client }) => (await Promise.all(times(n, (at) => client.subscribe(`e${at}`)))).at(-1)],

@@ -76,13 +76,15 @@ over_lines! {
     async fn streamed_signals_arrive_once_and_in_order_across_a_disconnect(net: Net) -> Outcome {
         for is_keyed in [false, true] {
             let running = Running::start(&net, is_keyed).await;
+            let mut changes = running.client.watch_links();
             let inputs = stream::iter(0..1500).inspect(|n| {
                 if *n == 700 {
                     running.line.cut();
                 }
             });
             within("the ACKs", running.job.signal_all(inputs)).await?;
-            assert_eq!(running.line.accepted(), 2 * net.sockets_per_connection());
+            let states = std::iter::from_fn(|| Some(changes.next().now_or_never()??.state));
+            assert_eq!(Vec::from_iter(states), [LinkState::Offline, LinkState::Online]);
             assert_eq!(running.finish().await, Vec::from_iter(0..1500));
         }
         Ok(())

@@ -118,15 +118,6 @@ impl Net {
         }
     }
 
-    /// Returns how many sockets a line accepts for one connection that is never idle.
-    pub(crate) const fn sockets_per_connection(&self) -> usize {
-        match self {
-            Self::Tcp | Self::Memory(_) | Self::Wire(_) => 1,
-            #[cfg(feature = "axum")]
-            Self::Http(_) => 2,
-        }
-    }
-
     /// A connection to a node that listens, made by hand.
     pub(crate) async fn hand(&self, name: &str, server: &NApp) -> Hand {
         let node = server.app_id().as_str();
