@@ -100,6 +100,23 @@ test("equal values are the same argument", async (t) => {
   assert.equal(await submit("unmarked", { argument: [new Map(entries), 2n ** 60n + 1n, null] }), "key-in-use");
 });
 
+for (const [rule, first, same, other] of [
+  ["a null entry counts as absent", { title: "a" }, { title: "a", cut: null }, { title: "a", cut: false }],
+  ["an undefined entry counts as absent", {}, new Map([["cut", undefined]]), { cut: {} }],
+  ["a null entry of a nested map counts as absent", [{ cast: {} }], [{ cast: { lead: null } }], [{ cast: {} }, null]],
+  ["an integer key equals its text", { 1: "a", [-(2 ** 40)]: "b" }, new Map([[1, "a"], [-(2 ** 40), "b"]]), { "01": "a", [-(2 ** 40)]: "b" }],
+  ["a key of 128 bits equals its text", { [2n ** 128n - 1n]: "a" }, new Map([[2n ** 128n - 1n, "a"]]), new Map([[2n ** 128n - 2n, "a"]])],
+  ["a boolean key equals its text", { true: 1 }, new Map([[true, 1]]), { true: "1" }],
+  ["a date equals its milliseconds", { at: 1_700_000_000_123 }, { at: new Date(1_700_000_000_123) }, { at: new Date(1_700_000_000_124) }],
+  ["a date as a key equals the text of its milliseconds", { 5: 1 }, new Map([[new Date(5), 1]]), new Map([[new Date(5000), 1]])],
+]) {
+  test(`in an argument, ${rule}`, async (t) => {
+    const { submit } = await worker(t, "active", first);
+    assert.equal(await submit("unmarked", { argument: same }), "join");
+    assert.equal(await submit("unmarked", { argument: other }), "key-in-use");
+  });
+}
+
 test("a superseded job is stopped and forgotten, unless another online app waits for it", async (t) => {
   const { submit, wire, runs, connect } = await worker(t, "active");
   const other = await connect(native("1"), "other");

@@ -7,10 +7,14 @@ import { sha256 } from "../base/sha256.js";
 /** A longer canonical form is replaced by its hash, so that nesting does not copy it again at each level. */
 const MAX_INLINE = 1024;
 
+/** No integer type of Rust reaches this, and converting far larger keys to decimal takes more than linear time. */
+const KEY_LIMIT = 2n ** 128n;
+
 const encoder = new TextEncoder();
 
 /**
- * Returns a digest of a decoded value that ignores the order of maps and sets, the type of a number, and null versus undefined.
+ * Returns a digest of a decoded value that ignores what depends on the sender's language: the order of maps and sets, the type of a number
+ * or a key, null versus undefined, entries with either as their value, and a date versus its milliseconds.
  * @param {unknown} value
  */
 export function digest(value) {
@@ -34,13 +38,33 @@ function canonical(value) {
 function describe(value) {
   if (value === null || value === undefined) return "null";
   if (typeof value === "string") return `"${value.length}"${value}`;
-  if (typeof value === "bigint" || (typeof value === "number" && Number.isInteger(value))) return `x${BigInt(value).toString(16)}`;
+  if (isInteger(value)) return `x${BigInt(value).toString(16)}`;
   if (typeof value !== "object") return String(value);
   if (value instanceof Uint8Array) return `bytes(${sha256(value)})`;
-  if (value instanceof Date) return `date(${value.getTime()})`;
+  if (value instanceof Date) return describe(value.getTime());
   if (value instanceof Tagged) return `tag(${value.tag},${canonical(value.value)})`;
   if (value instanceof Set) return `set(${Array.from(value, canonical).sort()})`;
   if (Array.isArray(value)) return `[${value.map(canonical)}]`;
   const entries = value instanceof Map ? [...value] : Object.entries(value);
-  return `{${entries.map(([key, item]) => `${canonical(key)}:${canonical(item)}`).sort()}}`;
+  const present = entries.filter(([, item]) => item !== null && item !== undefined);
+  return `{${present.map(([key, item]) => `${canonical(normalizeKey(key))}:${canonical(item)}`).sort()}}`;
+}
+
+/**
+ * Returns the text of an integer or a boolean, which is all that an object can have as its key.
+ * @param {unknown} key
+ * @returns {unknown}
+ */
+function normalizeKey(key) {
+  if (key instanceof Date) return normalizeKey(key.getTime());
+  if (typeof key === "boolean") return String(key);
+  return isInteger(key) && -KEY_LIMIT < key && key < KEY_LIMIT ? String(BigInt(key)) : key;
+}
+
+/**
+ * @param {unknown} value
+ * @returns {value is number | bigint}
+ */
+function isInteger(value) {
+  return typeof value === "bigint" || Number.isInteger(value);
 }
