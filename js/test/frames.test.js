@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Assembler, Cutter, EDGE, frames } from "../src/wire/frames.js";
+import { Entropy } from "../src/wire/ids.js";
 
 const message = Uint8Array.from({ length: 1000 }, (_, n) => n);
 
@@ -54,4 +55,12 @@ test("faults have the words of the specification", () => {
     const assembler = new Assembler();
     assert.throws(() => bad.forEach((frame) => assembler.push(frame)), { reason }, reason);
   }
+});
+
+test("random bytes are used once, and a view of them outlives its block", (t) => {
+  let next = 0;
+  t.mock.method(crypto, "getRandomValues", (block) => (block.set(block.map(() => next++)), block));
+  const entropy = new Entropy(4);
+  const first = entropy.bytes(3);
+  assert.deepEqual([entropy.hex(1), entropy.hex(2), entropy.hex(5), [...first]], ["03", "0405", "08090a0b0c", [0, 1, 2]]);
 });

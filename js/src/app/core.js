@@ -16,7 +16,7 @@ import { watchPage } from "../transport/page.js";
 import { checkProxy, dial } from "../transport/sockets.js";
 import { MAX_TIMER, Sleeper } from "../base/timer.js";
 import { rejectCooperatively } from "../base/turn.js";
-import { tagOf } from "../wire/ids.js";
+import { Entropy, nativeId, tagOf } from "../wire/ids.js";
 import { NATIVE_WIRE, fits } from "../wire/validation.js";
 
 /** @typedef {import("../link/userlink.js").UserLink} Link */
@@ -56,12 +56,14 @@ const DEFAULTS = {
 export const CORE_OPTIONS = ["auth", "exposeAuth", "tls", "proxy", "limits", ...Object.keys(DEFAULTS)];
 
 export class Core {
+  entropy = new Entropy();
   /** @type {Map<string, Link>} */
   #links = new Map();
   /** @type {(() => void) | undefined} */
   #unwatchPage;
   /** Differs at each start, which shows the peers that this app has forgotten everything. */
   #instance = this.random(16);
+  #tag = tagOf(this.#instance);
   #Link;
 
   dialler = new Dialler(/** @type {any} */ (this));
@@ -223,7 +225,7 @@ export class Core {
 
   /** @param {number} bytes */
   random(bytes) {
-    return Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+    return this.entropy.hex(bytes);
   }
 
   /**
@@ -233,9 +235,7 @@ export class Core {
    * @param {unknown} [payload]
    */
   message(type, to, meta, payload) {
-    const [, a, b, c, d, e] = /** @type {string[]} */ (/(.{8})(.{4}).(.{3})(.{4})(.{12})/.exec(this.random(16)));
-    const end = type === "ack" || type === "response" ? e.slice(0, 4) + tagOf(this.#instance) : e;
-    const id = `${a}-${b}-8${c}-a${d.slice(1)}-${end}`;
+    const id = nativeId(this.entropy, type === "ack" || type === "response" ? this.#tag : undefined);
     const v = { major: 2, minor: 1 };
     return { v, type, id, from: this.app, to, t: this.clock.now(), payload, meta };
   }

@@ -33,6 +33,7 @@ export class Outbox {
   #channel;
   #flow;
   #chunk;
+  #entropy;
   #window;
   #peer;
   /** The heartbeat that awaits its ACK, as `{ id, sentAt, askedAt, end, unreported, events }`. It is timed like a record, but never replayed. */
@@ -77,7 +78,8 @@ export class Outbox {
   /** Returns the `id` and `bytes` of a heartbeat that a gateway keeps in order. */
   encodeMarker;
 
-  constructor({ ackTimeout, grace }) {
+  constructor({ ackTimeout, grace }, entropy) {
+    this.#entropy = entropy;
     this.ackTimeout = ackTimeout;
     this.grace = grace;
   }
@@ -359,7 +361,7 @@ export class Outbox {
 
   /** Writes a whole message without regard to the window. */
   #write(message) {
-    for (const frame of frames(message, this.#chunk)) this.#channel?.send(frame);
+    for (const frame of frames(message, this.#chunk, this.#entropy)) this.#channel?.send(frame);
   }
 
   #pump = () => {
@@ -389,7 +391,7 @@ export class Outbox {
     if (!record.isReliable || record.hasStalled) this.#flow.unreported += record.message.length;
     record.start = this.#flow.written;
     record.unreported = this.#flow.unreported;
-    record.frames = frames(record.message, this.#chunk);
+    record.frames = frames(record.message, this.#chunk, this.#entropy);
   }
 
   #fitsWindow({ message, isCapped }) {

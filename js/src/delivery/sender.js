@@ -48,6 +48,7 @@ const BATCH_BYTES = 16 << 10;
  * What `Sender` needs of its app.
  * @typedef {object} App
  * @property {import("../base/limits.js").Limits} limits
+ * @property {import("../wire/ids.js").Entropy} entropy
  * @property {{ ackTimeout: number, grace: number }} options
  * @property {(type: string, to: string, meta: object, payload?: unknown) => { id: string, t: number }} message
  * @property {(message: object) => Uint8Array} encode
@@ -73,7 +74,7 @@ export class Sender {
     this.#napp = napp;
     this.#link = link;
     this.#largest = largest;
-    this.outbox = new Outbox(napp.options);
+    this.outbox = new Outbox(napp.options, napp.entropy);
   }
 
   /** The largest message that the peer and its gateway take. */
@@ -205,7 +206,7 @@ export class Sender {
    */
   writeControl(bytes) {
     if (this.#channel?.gateway) return this.#channel.gateway.writeControl(bytes);
-    for (const frame of frames(bytes, this.#controlChunk)) this.#channel?.send(frame);
+    for (const frame of frames(bytes, this.#controlChunk, this.#napp.entropy)) this.#channel?.send(frame);
     // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
     this.#link.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
   }

@@ -1,9 +1,10 @@
 // NACT frames (specification, section 2): a message goes out as frames of a header of 32 bytes and a part of it each.
 
 import { concat } from "./cbor.js";
+import { Entropy } from "./ids.js";
 import { DEFAULT_LIMITS, PROTOCOL } from "../base/limits.js";
 
-const HEADER = 32;
+const [HEADER, ID] = [32, 16];
 const [MAGIC, VERSION] = [0xcf, 0x01];
 
 /** The largest message taken, in bytes, and the largest from somebody who has not registered. */
@@ -24,8 +25,8 @@ export class FrameError extends Error {
 }
 
 /** The frames of a message, each of at most `size` bytes. They are made when they are asked for. */
-export function* frames(message, size) {
-  const id = crypto.getRandomValues(new Uint8Array(16));
+export function* frames(message, size, entropy = new Entropy(ID)) {
+  const id = entropy.bytes(ID);
   let offset = 0;
   do {
     const body = message.subarray(offset, offset + size - HEADER);
@@ -110,7 +111,7 @@ export class Assembler {
     if (offset + body.length > total) throw new FrameError("frame-out-of-bounds");
     if (total > limit && !skips) throw new FrameError("message-too-large");
     if (body.length === total && total <= limit) return body;
-    const id = String.fromCharCode(...frame.subarray(0, 16));
+    const id = String.fromCharCode(...frame.subarray(0, ID));
     const message = this.#unfinished.get(id) ?? { total, held: 0, buffered: 0, parts: [] };
     if (message.total !== total) throw new FrameError("total-size-changed");
     if (body.length === 0) return undefined;

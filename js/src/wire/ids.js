@@ -1,5 +1,5 @@
 // @ts-check
-// Message ids, which are UUIDs of version 8 (specification, section 3).
+// Message ids, which are UUIDs of version 8 (specification, section 3), and the random bytes of these and other ids.
 
 const NATIVE = /^[\da-f]{8}-[\da-f]{4}-8[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
 
@@ -11,6 +11,15 @@ export const CLOSING = "ffffffff-ffff-8ffc-8000-000000000002";
 
 /** The parent id of an ACK that settles nothing. Unlike a receipt, it counts only as a message of its sender (specification, rule 4.8.4). */
 export const KEEPALIVE = "ffffffff-ffff-8ffc-8000-000000000003";
+
+/**
+ * Returns a new id.
+ * @param {Entropy} entropy
+ * @param {string} [tag] Its last eight digits.
+ */
+export function nativeId(entropy, tag = entropy.hex(4)) {
+  return `${entropy.hex(4)}-${entropy.hex(2)}-8${entropy.hex(2).slice(1)}-a${entropy.hex(2).slice(1)}-${entropy.hex(2)}${tag}`;
+}
 
 /**
  * Returns whether an id has the form that only native apps use.
@@ -44,4 +53,47 @@ export function unqueuedId(id) {
  */
 export function tagOf(instance) {
   return instance.slice(0, 8).padStart(8, "0");
+}
+
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
+
+/** Secure random bytes. They are fetched in blocks, because a call to the platform costs more than encoding a small message. */
+export class Entropy {
+  #block = new Uint8Array(0);
+  #used = 0;
+  #blockBytes;
+
+  constructor(blockBytes = 4096) {
+    this.#blockBytes = blockBytes;
+  }
+
+  /** @param {number} count */
+  bytes(count) {
+    const start = this.#take(count);
+    return this.#block.subarray(start, start + count);
+  }
+
+  /**
+   * Returns two hexadecimal digits for each of `count` bytes.
+   * @param {number} count
+   */
+  hex(count) {
+    let text = "";
+    for (let at = this.#take(count); at < this.#used; at++) text += HEX[this.#block[at]];
+    return text;
+  }
+
+  /**
+   * Returns where `count` unused bytes start in the block.
+   * @param {number} count
+   */
+  #take(count) {
+    if (this.#used + count > this.#block.length) {
+      // A new array, since `bytes` has returned views of the previous one.
+      this.#block = crypto.getRandomValues(new Uint8Array(Math.max(this.#blockBytes, count)));
+      this.#used = 0;
+    }
+    this.#used += count;
+    return this.#used - count;
+  }
 }
