@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
+import * as cborX from "cbor-x";
+
 import { Encoded, Tagged, decode, encode, encodeMessage } from "../src/wire/cbor.js";
 
 const vectors = new URL("../../nacp-proto/tests/vectors/", import.meta.url);
@@ -92,4 +94,33 @@ test("a value that would arrive changed is refused", () => {
   for (const value of opaque) assert.throws(() => encode({ value }), { name: "TypeError", message: /^a value of the type [\w ]+ cannot be sent/ });
   for (const value of ["😀".slice(0, 1), { "\udc00": 1 }]) assert.throws(() => encode(value), { name: "TypeError", message: /lone surrogate/ });
   assert.deepEqual([new (class Empty {})(), Object.create(null)].map(hex), ["a0", "a0"]);
+});
+
+test("a text round-trips at each length where its head or its way of encoding changes", () => {
+  for (const length of [0, 16, 17, 23, 24, 48, 49, 85, 86, 255, 256, 16_384, 16_385, 65_536]) {
+    for (const text of ["a".repeat(length), `${"a".repeat(length)}é`, "\u0100".repeat(length), "汉".repeat(length), "😀".repeat(length)]) {
+      assert.equal(hex([text, 1]), cborX.encode([text, 1]).toString("hex"));
+      assert.deepEqual(decode(encode([text, 1])), [text, 1]);
+    }
+  }
+});
+
+test("short texts stay distinct when there are more than the reader remembers", () => {
+  const texts = Array.from({ length: 5000 }, (_, n) => `${n.toString(36)}${n % 3 === 0 ? "é" : ""}`);
+  assert.deepEqual(decode(encode([...texts, ...texts])), [...texts, ...texts]);
+  // As Latin-1, the second would spell the first.
+  assert.deepEqual(decode(bytes("8262c3a961e9")), ["é", "\ufffd"]);
+});
+
+test("a key of `Object.prototype` becomes an own property", () => {
+  const value = JSON.parse('{ "__proto__": { "isAdmin": true }, "toString": 1 }');
+  const decoded = decode(encode(value));
+  assert.deepEqual([Object.entries(decoded), Object.getPrototypeOf(decoded)], [[["__proto__", { isAdmin: true }], ["toString", 1]], Object.prototype]);
+});
+
+test("an encoding is changed neither by a later one nor by one within it", () => {
+  const first = encode(["a", { toJSON: () => encode("b") }, "c"]);
+  assert.throws(() => encode(["d", Symbol()]), TypeError);
+  encode(["e", "f", "g"]);
+  assert.deepEqual([first, first.buffer.byteLength], [bytes("8361614261626163"), 8]);
 });

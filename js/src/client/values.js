@@ -1,7 +1,7 @@
 // @ts-check
 // Converts the values of a page as `JSON.stringify` would, except those that JSON would lose or reject.
 
-import { Tagged, propertiesOf } from "../wire/cbor.js";
+import { Tagged, keysOf, setOwn } from "../wire/cbor.js";
 import { PROTOCOL } from "../base/limits.js";
 import { checkSendable } from "../streams/source.js";
 
@@ -52,5 +52,7 @@ function convertContainer(container, depth) {
   if (container instanceof Map) return new Map(Array.from(container, ([key, value]) => [item(key), item(value)]));
   if (container instanceof Tagged) return new Tagged(container.tag, item(container.value));
   checkSendable(container);
-  return Object.fromEntries(propertiesOf(container).map(([key, value]) => [key, convert(value, key, depth)]));
+  const copy = {};
+  for (const key of keysOf(container)) setOwn(copy, key, convert(Reflect.get(container, key), key, depth));
+  return copy;
 }

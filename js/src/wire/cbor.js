@@ -28,7 +28,7 @@ export class Encoded {
   constructor(value) {
     const writer = new Writer();
     writer.value(value, 1);
-    this.bytes = writer.bytes.slice(0, writer.at);
+    this.bytes = writer.finish();
     this.length = writer.at;
     /** Levels of nesting. */
     this.height = writer.deepest - 1;
@@ -61,7 +61,7 @@ export function encodeMessage(message) {
   const writer = new Writer();
   writer.maySplice = true;
   writer.value(message, 0);
-  const own = writer.bytes.subarray(0, writer.at);
+  const own = writer.finish();
   return writer.splice ? new Spliced(own, writer.splice.at, writer.splice.value) : own;
 }
 
@@ -69,7 +69,7 @@ export function encodeMessage(message) {
 export function encode(value) {
   const writer = new Writer();
   writer.value(value, 0);
-  return writer.bytes.subarray(0, writer.at);
+  return writer.finish();
 }
 
 /** The value in a Uint8Array that holds one item of CBOR. Byte strings are parts of it, not copies. */
@@ -101,22 +101,48 @@ export function wellFormed(text) {
   return text.toWellFormed?.() ?? text;
 }
 
-/** Returns the entries of an object. Throws for one that would arrive empty although it has content, such as a promise or an error. */
-export function propertiesOf(object) {
-  const entries = Object.entries(object);
-  const type = entries.length > 0 ? "Object" : Object.prototype.toString.call(object).slice(8, -1);
+/** Returns the keys of an object. Throws for one that would arrive empty although it has content, such as a promise or an error. */
+export function keysOf(object) {
+  const keys = Object.keys(object);
+  const type = keys.length > 0 ? "Object" : Object.prototype.toString.call(object).slice(8, -1);
   if (type !== "Object") throw new TypeError(`a value of the type ${type} cannot be sent: ${type === "Promise" ? "await" : "convert"} it first`);
-  return entries;
+  return keys;
 }
 
+/** The most bytes of a buffer that is kept for the next writer. That holds a stream's largest segment. */
+const MAX_SPARE = 1 << 20;
+/** Characters up to which a loop copies a text faster than a call to the platform's encoder. */
+const MAX_LOOPED = 48;
+/** Characters up to which a text is encoded in place. That needs room for three bytes each, and a head of at most three bytes. */
+const MAX_IN_PLACE = 16 << 10;
+
+/** V8 has so many kinds of string that it would otherwise look these methods up at each call. */
+const { charCodeAt, isWellFormed } = String.prototype;
+
+/** The buffer of the last writer that has finished, since allocating one costs more than filling it. A `toJSON` may start a second writer. */
+let spare;
+
 class Writer {
-  bytes = new Uint8Array(256);
-  view = new DataView(this.bytes.buffer);
+  bytes;
+  view;
   at = 0;
   deepest = 0;
   maySplice = false;
   /** The `value` that was left out, and where it belongs. */
   splice;
+
+  constructor() {
+    this.bytes = spare?.bytes ?? new Uint8Array(256);
+    this.view = spare?.view ?? new DataView(this.bytes.buffer);
+    spare = undefined;
+  }
+
+  /** Returns what was written, and ends the use of this writer. */
+  finish() {
+    const { bytes, view } = this;
+    if (bytes.length <= MAX_SPARE) spare = { bytes, view };
+    return bytes.slice(0, this.at);
+  }
 
   reserve(len) {
     if (this.at + len <= this.bytes.length) return;
@@ -170,10 +196,30 @@ class Writer {
   }
 
   text(text) {
+    const { length } = text;
+    if (length <= MAX_LOOPED && this.ascii(text, length)) return;
     // The encoder would replace it. Older browsers lack the method.
-    if (text.isWellFormed?.() === false) throw new TypeError("a string with a lone surrogate cannot be sent: call `toWellFormed()` on it");
-    const bytes = textEncoder.encode(text);
-    this.string(TEXT, bytes);
+    if (isWellFormed?.call(text) === false) throw new TypeError("a string with a lone surrogate cannot be sent: call `toWellFormed()` on it");
+    if (length > MAX_IN_PLACE) return this.string(TEXT, textEncoder.encode(text));
+    // The head depends on the number of bytes, so they are written behind the longest one, and then moved up.
+    this.reserve(9 + 3 * length);
+    const start = this.at + 3;
+    const { written } = textEncoder.encodeInto(text, this.bytes.subarray(start));
+    this.head(TEXT, written);
+    this.bytes.copyWithin(this.at, start, start + written);
+    this.at += written;
+  }
+
+  /** Writes a text only if it is ASCII, and returns whether it is. */
+  ascii(text, length) {
+    const start = this.at;
+    this.head(TEXT, length);
+    this.reserve(length);
+    const { bytes, at } = this;
+    let bits = 0;
+    for (let index = 0; index < length; index++) bits |= bytes[at + index] = charCodeAt.call(text, index);
+    this.at = bits < 0x80 ? at + length : start;
+    return bits < 0x80;
   }
 
   string(major, bytes) {
@@ -231,22 +277,31 @@ class Writer {
       this.value(value.value, depth);
     } else if (typeof value.toJSON === "function") {
       this.value(value.toJSON(), depth);
-    } else {
-      const entries = value instanceof Map ? [...value] : propertiesOf(value).filter(([, item]) => item !== undefined);
+    } else if (value instanceof Map) {
       // Without the tag, NASDK cannot decode such a key, and closes the connection at every replay.
-      const isTagged = value instanceof Map && entries.some(([key]) => typeof key === "object" && key !== null);
+      const isTagged = [...value.keys()].some((key) => typeof key === "object" && key !== null);
       if (isTagged) this.head(TAG, TAG_MAP);
-      this.map(entries, isTagged ? depth + 1 : depth);
+      this.map([...value].flat(), isTagged ? depth + 1 : depth);
+    } else {
+      this.map(definedProperties(value), depth);
     }
   }
 
-  map(entries, depth) {
-    this.head(MAP, entries.length);
-    for (const [key, item] of entries) {
-      this.value(key, depth);
-      this.value(item, depth);
-    }
+  /** Keys and values alternate in `items`. */
+  map(items, depth) {
+    this.head(MAP, items.length / 2);
+    for (const item of items) this.value(item, depth);
   }
+}
+
+/** Returns the keys and values of an object in turn, without those that are undefined. */
+function definedProperties(object) {
+  const items = [];
+  for (const key of keysOf(object)) {
+    const item = object[key];
+    if (item !== undefined) items.push(key, item);
+  }
+  return items;
 }
 
 /** What an indefinite string, array or map ends with. */
@@ -320,9 +375,13 @@ class Reader {
   }
 
   text(len) {
+    if (len <= MAX_SHORT) {
+      this.budget.charge(2 * len);
+      return shortText(this.bytes, this.take(len), len);
+    }
     const bytes = this.string(TEXT, len);
     this.budget.charge(2 * bytes.length);
-    return toText(bytes);
+    return textDecoder.decode(bytes);
   }
 
   map(len, depth) {
@@ -392,25 +451,48 @@ function toNumber(big) {
   return Number.isSafeInteger(number) ? number : big;
 }
 
-function toText(bytes) {
-  // Most texts are names of a few letters, for which a loop is faster. From 13 characters on, V8 would keep every step of it.
-  if (bytes.length < 13) {
-    let text = "";
-    for (const byte of bytes) {
-      if (byte > 127) return textDecoder.decode(bytes);
-      text += String.fromCharCode(byte);
-    }
-    return text;
-  }
-  return textDecoder.decode(bytes);
+/** Bytes of a text for which a loop is faster than a call to the platform's decoder. */
+const MAX_SHORT = 16;
+/** Recent short texts of ASCII, by a hash of their bytes. Most are keys, and the engine finds a property sooner by a string that it knows. */
+const recentTexts = new Array(1024).fill("");
+
+function shortText(bytes, start, len) {
+  let hash = len;
+  for (let at = start; at < start + len; at++) hash = (31 * hash + bytes[at]) & (recentTexts.length - 1);
+  if (spells(bytes, start, len, recentTexts[hash])) return recentTexts[hash];
+  const codes = [];
+  for (let at = start; at < start + len; at++) codes.push(bytes[at]);
+  if (codes.some((code) => code >= 0x80)) return textDecoder.decode(bytes.subarray(start, start + len));
+  return (recentTexts[hash] = String.fromCharCode(...codes));
+}
+
+function spells(bytes, start, len, ascii) {
+  if (ascii.length !== len) return false;
+  for (let index = 0; index < len; index++) if (bytes[start + index] !== ascii.charCodeAt(index)) return false;
+  return true;
 }
 
 /** An object, or a Map if a key is no text. */
 function toObject(items) {
   if (items.length % 2 === 1) throw new SyntaxError("a map has a key without a value");
-  const entries = [];
-  for (let at = 0; at < items.length; at += 2) entries.push([items[at], items[at + 1]]);
-  return entries.every(([key]) => typeof key === "string") ? Object.fromEntries(entries) : new Map(entries);
+  const object = {};
+  for (let at = 0; at < items.length; at += 2) {
+    if (typeof items[at] !== "string") return toMap(items);
+    setOwn(object, items[at], items[at + 1]);
+  }
+  return object;
+}
+
+function toMap(items) {
+  const map = new Map();
+  for (let at = 0; at < items.length; at += 2) map.set(items[at], items[at + 1]);
+  return map;
+}
+
+/** An assignment would call the setter of `__proto__`, and fail for any property of a frozen prototype. */
+export function setOwn(object, key, value) {
+  if (key in Object.prototype) Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
+  else object[key] = value;
 }
 
 function half(bits) {
