@@ -1,6 +1,7 @@
 // Sending over a WebSocket that is full or fails.
 
 import assert from "node:assert/strict";
+import { Writable } from "node:stream";
 import { test } from "node:test";
 
 import { WebSocket } from "ws";
@@ -23,6 +24,16 @@ test("a message wakes the senders of a WebSocket that has drained, without a tim
   socket.bufferedAmount -= 1;
   socket.onmessage({ data: new ArrayBuffer(1) });
   assert.deepEqual([calls, setTimeout.clock.countTimers()], [[1, 2], 0]);
+});
+
+test("the frames of one turn share a write, up to 16 KiB", async () => {
+  const writes = [];
+  const stream = new Writable({ writev: (chunks, done) => (writes.push(chunks.map(({ chunk }) => chunk.length)), done()) });
+  const channel = new WebChannel({ readyState: 1, send: (frame) => stream.write(frame) }, { stream });
+  for (const length of [1, 16_382, 1, 2, 3]) channel.send(new Uint8Array(length));
+  assert.deepEqual(writes, [[1, 16_382, 1]]);
+  await settled();
+  assert.deepEqual(writes, [[1, 16_382, 1], [2, 3]]);
 });
 
 test("only a hidden page asks for a message, and not while its last request is in the buffer", async (t) => {

@@ -18,9 +18,26 @@ const POLL_INTERVAL = 5;
 /** Milliseconds that a closing connection waits for its peer before it is aborted. */
 export const LONGEST_END = 1000;
 
-/** One binary message is one frame. Under Node, a `reader` shows single reads. */
+/** Bytes that are worth a system call of their own. Holding back more would keep the receiver idle, and could make a WebSocket look full. */
+const MAX_JOINED = 16 << 10;
+
+/** @typedef {{ writableCorked: number, writableLength: number, cork(): void, uncork(): void }} NodeStream */
+/** @typedef {{ onbytes?: ((length: number) => void) | null, stream?: NodeStream }} Reader */
+
+/**
+ * Lets the next write share a system call with the others of this turn.
+ * @param {NodeStream} stream
+ */
+export function joinWrites(stream) {
+  if (stream.writableCorked > 0) return;
+  stream.cork();
+  globalThis.process.nextTick(() => stream.uncork());
+}
+
+/** One binary message is one frame. Under Node, a `reader` shows single reads, and has the stream beneath the WebSocket. */
 export class WebChannel {
   #socket;
+  #stream;
   /** @type {(() => void)[]} */
   #waiters = [];
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -42,10 +59,11 @@ export class WebChannel {
 
   /**
    * @param {WebSocket & { terminate?: () => void }} socket
-   * @param {{ onbytes?: (length: number) => void }} [reader]
+   * @param {Reader} [reader]
    */
   constructor(socket, reader) {
     this.#socket = socket;
+    this.#stream = reader?.stream;
     if (reader) reader.onbytes = (length) => this.onbytes?.(length);
     socket.binaryType = "arraybuffer";
     // Whatever the error is, the connection is closed then.
@@ -73,7 +91,9 @@ export class WebChannel {
     // A browser would log an error. The close event follows.
     if (!this.isOpen) return void (this.#discarded = frame.length);
     try {
+      if (this.#stream) joinWrites(this.#stream);
       this.#socket.send(frame);
+      if (this.#stream && this.#stream.writableLength >= MAX_JOINED) this.#stream.uncork();
     } catch {
       this.#discarded = frame.length;
       // The caller may be in the middle of a message. Its link replays that on the next connection.

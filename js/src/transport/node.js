@@ -7,7 +7,7 @@ import { createServer, isIP } from "node:net";
 import { checkServerIdentity, connect as connectTls, createSecureContext, createServer as createTlsServer } from "node:tls";
 import { isLocal } from "./address.js";
 import { sourceOf } from "./admission.js";
-import { LONGEST_END, WebChannel } from "./channel.js";
+import { LONGEST_END, WebChannel, joinWrites } from "./channel.js";
 import { Connector } from "./connector.js";
 import { RequestError, lastingCause, unreachable, withoutQuery } from "../base/error.js";
 import { appsOf, covers } from "../base/names.js";
@@ -272,12 +272,8 @@ export class TcpChannel {
     return this.#socket.writableLength;
   }
 
-  /** What is sent in one turn goes out in one write. */
   send(frame) {
-    if (this.#socket.writableCorked === 0) {
-      this.#socket.cork();
-      process.nextTick(() => this.#socket.uncork());
-    }
+    joinWrites(this.#socket);
     this.written += frame.length;
     this.#socket.write(frame);
   }

@@ -3,7 +3,7 @@
 // Shows the progress of a transfer beneath TLS and WebSocket, which deliver only whole records and messages (specification, section 4.8).
 
 /** @typedef {import("node:net").Socket} Socket */
-/** @typedef {{ onbytes?: ((length: number) => void) | null }} Reader */
+/** @typedef {import("./channel.js").Reader} Reader */
 
 /** Milliseconds between looks at the TLS connections. A receipt is sent at the second look that sees a record grow. */
 const POLL_INTERVAL = 1000;
@@ -40,6 +40,7 @@ export function watchRecords(socket, secure, reader) {
  * @param {Reader} reader
  */
 export function watchFrames(stream, reader) {
+  reader.stream = stream;
   const scanner = new FrameScanner();
   stream.prependListener("data", (/** @type {Uint8Array} */ bytes) => {
     const length = scanner.countData(bytes);
