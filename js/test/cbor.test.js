@@ -6,7 +6,8 @@ import { test } from "node:test";
 
 import * as cborX from "cbor-x";
 
-import { Encoded, Tagged, decode, encode, encodeMessage } from "../src/wire/cbor.js";
+import { Encoded, Prefixed, Tagged, decode, encode, encodeMessage } from "../src/wire/cbor.js";
+import { frames } from "../src/wire/frames.js";
 
 const vectors = new URL("../../nacp-proto/tests/vectors/", import.meta.url);
 const bytes = (hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => parseInt(byte, 16));
@@ -73,13 +74,17 @@ test("what is not well-formed is refused", () => {
   }
 });
 
-test("a message that shares an encoded value has the same bytes as one that does not", () => {
+test("a message that shares bytes has the same frames as one that does not", () => {
   const payload = (length) => Uint8Array.from({ length }, (_, n) => n);
-  for (const length of [10, 5000]) {
-    const plain = encode({ before: 1, payload: [payload(length), payload(length)], after: 2 });
-    const message = encodeMessage({ before: 1, payload: [new Encoded(payload(length)), new Encoded(payload(length))], after: 2 });
-    assert.equal(message.length, plain.length);
-    for (const [from, to] of [[0, 1e6], [3, 9], [9, 40], [40, 50], [4000, 6000]]) assert.deepEqual(message.subarray(from, to), plain.subarray(from, to));
+  const framesOf = (message, size) => Array.from(frames(message, size), (frame) => frame.subarray(16));
+  const forms = [(bytes) => new Encoded(bytes), (bytes) => new Prefixed(bytes.subarray(0, 3), bytes.subarray(3))];
+  for (const form of forms) {
+    for (const length of [10, 5000]) {
+      const plain = encode({ before: 1, payload: [payload(length), payload(length)], after: 2 });
+      const message = encodeMessage({ before: 1, payload: [form(payload(length)), form(payload(length))], after: 2 });
+      assert.deepEqual([message.length, "shared" in message], [plain.length, length === 5000]);
+      for (const size of [39, 4000, 1e6]) assert.deepEqual(framesOf(message, size), framesOf(plain, size));
+    }
   }
 });
 

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import * as fc from "fast-check";
 
-import { encode } from "../src/wire/cbor.js";
+import { decode, encode } from "../src/wire/cbor.js";
 import { Credit } from "../src/streams/credit.js";
 import { Flight } from "../src/streams/flight.js";
 import { FlightLimit } from "../src/streams/limit.js";
@@ -14,6 +14,7 @@ import { Allowance, Ledger, Share } from "../src/streams/ledger.js";
 import { resolveLimits } from "../src/base/limits.js";
 import { Memory } from "../src/base/memory.js";
 import { Outflow } from "../src/streams/outflow.js";
+import { Pages } from "../src/streams/pages.js";
 import { BLOCKED, END, RESET, encodeSegment, parseSegment } from "../src/wire/segment.js";
 
 const [KIB, MIB] = [1 << 10, 1 << 20];
@@ -31,12 +32,23 @@ function outflowOf(items, credit) {
 test("17.2: the specification's example is the whole input with the item 5", () => {
   const bytes = hex("02 0000000000000007 0000000000010000 0000000000000000 00000001 05");
   const segment = { ...outflowOf([encode(5)], 5).poll(100), id: 7, credit: 65_536 };
-  assert.deepEqual(encodeSegment(segment), bytes);
+  assert.deepEqual(decode(encode(encodeSegment(segment))), bytes);
   assert.deepEqual(parseSegment(bytes), segment);
 });
 
+test("a page that is used again changes no bytes that were taken from it, and shows none of them", () => {
+  const [one, other] = [new Pages(), new Pages()];
+  const filled = (length, byte) => new Uint8Array(length).fill(byte);
+  one.push(filled(100_000, 1), 0);
+  const taken = one.take(65_536);
+  other.push(filled(65_000, 2), 0);
+  other.push(filled(65_000, 3), 65_536);
+  assert.deepEqual([taken, one.take(34_464)], [filled(65_536, 1), filled(34_464, 1)]);
+  assert.deepEqual([other.take(65_000), other.take(65_000), other.length], [filled(65_000, 2), filled(65_000, 3), 0]);
+});
+
 test("17.2.4: a short payload, another type or a number from 2^53 is no segment", () => {
-  const withId = (id) => encodeSegment({ ...content(0, ""), id, credit: 0 });
+  const withId = (id) => decode(encode(encodeSegment({ ...content(0, ""), id, credit: 0 })));
   assert.equal(parseSegment(withId(2 ** 53 - 1)).id, 2 ** 53 - 1);
   for (const payload of [withId(2 ** 53), new Uint8Array(24), "x".repeat(25), null]) assert.equal(parseSegment(payload), undefined);
 });

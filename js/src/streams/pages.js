@@ -8,8 +8,12 @@ const [MIN_PAGE, MAX_PAGE] = [256, 64 << 10];
 /** Estimated bytes of a `Uint8Array` and its place in a collection, without the content. */
 export const ARRAY_COST = 256;
 
+/** @type {Uint8Array<ArrayBuffer>[]} Pages of the largest size that have been read. Each new one would hasten a full garbage collection. */
+const unused = [];
+const MAX_UNUSED = 16;
+
 export class Pages {
-  /** @type {Queue<Uint8Array>} */
+  /** @type {Queue<Uint8Array<ArrayBuffer>>} */
   #pages = new Queue();
   #last = NO_DATA;
   /** Bytes of the first page that have been taken. */
@@ -55,7 +59,7 @@ export class Pages {
       const count = Math.min(page.length - this.#head, length - done);
       bytes.set(page.subarray(this.#head, this.#head + count), done);
       this.#head = (this.#head + count) % page.length;
-      if (this.#head === 0) this.#pages.shift();
+      if (this.#head === 0) this.#removePage();
       done += count;
     }
     this.start += length;
@@ -76,7 +80,7 @@ export class Pages {
   }
 
   clear() {
-    if (this.#pages.length > 0) this.#pages = new Queue();
+    while (this.#pages.length > 0) this.#removePage();
     this.#last = NO_DATA;
     this.#head = this.#spare = 0;
     this.end = this.start;
@@ -85,6 +89,12 @@ export class Pages {
   /** @param {number} length */
   #addPage(length) {
     this.#spare = Math.min(Math.max(length, MIN_PAGE), MAX_PAGE);
-    this.#pages.push((this.#last = new Uint8Array(this.#spare)));
+    this.#last = (this.#spare === MAX_PAGE && unused.pop()) || new Uint8Array(this.#spare);
+    this.#pages.push(this.#last);
+  }
+
+  #removePage() {
+    const page = this.#pages.shift();
+    if (page?.length === MAX_PAGE && unused.length < MAX_UNUSED) unused.push(page);
   }
 }

@@ -20,7 +20,7 @@ const [TAG_EPOCH, TAG_BIG, TAG_NEGATIVE_BIG, TAG_BYTES, TAG_SET, TAG_MAP] = [1, 
 const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Bytes from which a message refers to an `Encoded` value instead of copying it. */
+/** Bytes from which a message refers to an `Encoded` or `Prefixed` value instead of copying it. */
 const MIN_SHARED = 4096;
 
 /** A value as it was at one moment, which any number of messages can carry. Throws if it cannot be the payload of a message. */
@@ -35,34 +35,30 @@ export class Encoded {
   }
 }
 
-/** The bytes of a message around a large `Encoded` value, which it shares with other messages. */
-class Spliced {
-  #pieces;
-
-  constructor(own, at, shared) {
-    this.#pieces = [own.subarray(0, at), shared.bytes, own.subarray(at)];
-    this.shared = shared;
-    this.length = own.length + shared.length;
-  }
-
-  subarray(from, to) {
-    let start = 0;
-    const parts = this.#pieces.map((piece) => {
-      const part = piece.subarray(Math.max(from - start, 0), Math.max(to - start, 0));
-      start += piece.length;
-      return part;
-    });
-    return concat(parts.filter(({ length }) => length > 0));
+/** A byte string of a short `prefix` and of `bytes` that nobody changes, so that a message need not copy them. */
+export class Prefixed {
+  constructor(prefix, bytes) {
+    this.prefix = prefix;
+    this.bytes = bytes;
   }
 }
 
-/** Like `encode`, but the result may have only `length`, `subarray`, and the `shared` value. */
+/** The bytes of a message around large ones that it refers to, and may share with other messages. */
+class Spliced {
+  constructor(own, at, shared) {
+    this.pieces = [own.subarray(0, at), shared, own.subarray(at)];
+    this.shared = shared;
+    this.length = own.length + shared.length;
+  }
+}
+
+/** Like `encode`, but the result may have only a `length`, its `pieces`, and the `shared` one of those. */
 export function encodeMessage(message) {
   const writer = new Writer();
   writer.maySplice = true;
   writer.value(message, 0);
   const own = writer.finish();
-  return writer.splice ? new Spliced(own, writer.splice.at, writer.splice.value) : own;
+  return writer.splice ? new Spliced(own, writer.splice.at, writer.splice.bytes) : own;
 }
 
 /** The CBOR of a value, as a Uint8Array. Properties that are undefined are left out, as by JSON. */
@@ -109,7 +105,7 @@ export function keysOf(object) {
   return keys;
 }
 
-/** The most bytes of a buffer that is kept for the next writer. That holds a stream's largest segment. */
+/** The most bytes of a buffer that is kept for the next writer. */
 const MAX_SPARE = 1 << 20;
 /** Characters up to which a loop copies a text faster than a call to the platform's encoder. */
 const MAX_LOOPED = 48;
@@ -128,7 +124,7 @@ class Writer {
   at = 0;
   deepest = 0;
   maySplice = false;
-  /** The `value` that was left out, and where it belongs. */
+  /** The `bytes` that were left out, and where they belong. */
   splice;
 
   constructor() {
@@ -235,8 +231,18 @@ class Writer {
 
   encoded(value, depth) {
     this.reach(depth + value.height);
-    if (this.maySplice && !this.splice && value.length >= MIN_SHARED) this.splice = { at: this.at, value };
-    else this.append(value.bytes);
+    this.share(value.bytes);
+  }
+
+  prefixed({ prefix, bytes }) {
+    this.head(BYTES, prefix.length + bytes.length);
+    this.append(prefix);
+    this.share(bytes);
+  }
+
+  share(bytes) {
+    if (this.maySplice && !this.splice && bytes.length >= MIN_SHARED) this.splice = { at: this.at, bytes };
+    else this.append(bytes);
   }
 
   /** Integers of more than 32 bits go out as floats: peers in JavaScript would read them as BigInt. */
@@ -261,6 +267,7 @@ class Writer {
   object(value, depth) {
     if (value === null) return this.head(SIMPLE, 22);
     if (value instanceof Encoded) return this.encoded(value, depth - 1);
+    if (value instanceof Prefixed) return this.prefixed(value);
     if (value instanceof Uint8Array) return this.string(BYTES, value);
     if (value instanceof ArrayBuffer) return this.string(BYTES, new Uint8Array(value));
     if (ArrayBuffer.isView(value)) throw new TypeError(`a ${value[Symbol.toStringTag]} cannot be sent: make it an Array or a Uint8Array`);

@@ -29,8 +29,7 @@ export function* frames(message, size, entropy = new Entropy(ID)) {
   const id = entropy.bytes(ID);
   let offset = 0;
   do {
-    const body = message.subarray(offset, offset + size - HEADER);
-    const frame = new Uint8Array(HEADER + body.length);
+    const frame = new Uint8Array(Math.min(HEADER + message.length - offset, size));
     const view = new DataView(frame.buffer);
     frame.set(id);
     view.setUint32(16, offset);
@@ -38,10 +37,21 @@ export function* frames(message, size, entropy = new Entropy(ID)) {
     view.setUint32(24, frame.length);
     view.setUint8(30, MAGIC);
     view.setUint8(31, VERSION);
-    frame.set(body, HEADER);
+    fillBody(frame, message.pieces ?? [message], offset);
+    offset += frame.length - HEADER;
     yield frame;
-    offset += body.length;
   } while (offset < message.length);
+}
+
+/** Copies the bytes of a message into a frame, from `offset` on. */
+function fillBody(frame, pieces, offset) {
+  let at = HEADER;
+  for (const piece of pieces) {
+    const part = piece.subarray(offset, offset + frame.length - at);
+    frame.set(part, at);
+    at += part.length;
+    offset = Math.max(offset - piece.length, 0);
+  }
 }
 
 function sizeOf(header, limit) {

@@ -1,6 +1,8 @@
 // @ts-check
 // The wire format of streams (specification, section 17.2).
 
+import { Prefixed } from "./cbor.js";
+
 /** The target of a request that opens streams. */
 export const OPEN = "NApp.stream";
 /** The parent id of a signal that carries a segment. */
@@ -19,12 +21,11 @@ const HEADER = 25;
 
 /** @param {Segment} segment */
 export function encodeSegment({ flags, id, credit, offset, data }) {
-  const bytes = new Uint8Array(HEADER + data.length);
-  const view = new DataView(bytes.buffer);
-  bytes[0] = flags;
+  const header = new Uint8Array(HEADER);
+  const view = new DataView(header.buffer);
+  header[0] = flags;
   [id, credit, offset].forEach((number, index) => view.setBigUint64(1 + 8 * index, BigInt(number)));
-  bytes.set(data, HEADER);
-  return bytes;
+  return new Prefixed(header, data);
 }
 
 /**

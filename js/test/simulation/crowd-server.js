@@ -1,5 +1,6 @@
 // The streams and the memory of one app, on links that are plain lists. It counts what it allocates, and how often it wakes a reader.
 
+import { decode, encode } from "../../src/wire/cbor.js";
 import { Ledger } from "../../src/streams/ledger.js";
 import { resolveLimits } from "../../src/base/limits.js";
 import { Memory } from "../../src/base/memory.js";
@@ -52,11 +53,11 @@ export class ServerLink {
   }
 
   send({ bytes }, { settle }) {
-    this.sent.push({ segment: parseSegment(bytes), acknowledge: settle });
+    this.sent.push({ segment: parseSegment(decode(encode(bytes))), acknowledge: settle });
   }
 
   receive(segment) {
-    const payload = encodeSegment(segment);
+    const payload = decode(encode(encodeSegment(segment)));
     [allocated, globalThis.Uint8Array] = [0, CountedBytes];
     try {
       this.#multiplexer.handleSegment(payload);

@@ -2,6 +2,7 @@
 
 // This import comes first, because it replaces globals that the package reads when it loads.
 import { Simulator, cut } from "./simulator.js";
+import { decode, encode } from "../../src/wire/cbor.js";
 import { WebChannel } from "../../src/transport/channel.js";
 import { PROTOCOL } from "../../src/base/limits.js";
 import { OPEN, SEGMENT, WORKER, parseSegment } from "../../src/wire/segment.js";
@@ -45,7 +46,7 @@ export class StreamWorld extends Simulator {
     if (type === "response") this.#jobsById.get(meta.parentId)?.handleResponse(meta);
     if (meta.parentId !== SEGMENT) return;
     if (payload.length === 0) return void (this.plan.gateway || this.violate("17.4.7: a marker is sent on a direct link"));
-    const segment = parseSegment(payload);
+    const segment = parseSegment(decode(encode(payload)));
     this.#jobsById.get(segment.id)[segment.flags & WORKER ? "handleWorkerSegment" : "handleCallerSegment"](segment);
   }
 
