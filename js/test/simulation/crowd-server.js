@@ -48,12 +48,13 @@ export class ServerLink {
     this.#multiplexer = new Multiplexer(server, this, this, () => Infinity);
   }
 
-  encode(type, meta, bytes) {
+  encode(type, meta, payload) {
+    const bytes = decode(encode(payload));
     return { id: bytes, bytes };
   }
 
   send({ bytes }, { settle }) {
-    this.sent.push({ segment: parseSegment(decode(encode(bytes))), acknowledge: settle });
+    this.sent.push({ segment: parseSegment(bytes), acknowledge: settle });
   }
 
   receive(segment) {
