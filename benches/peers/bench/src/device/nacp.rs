@@ -31,7 +31,11 @@ use crate::{
     cells::PeerId,
     fleet::keys::Keys,
     peers::{background, nacp::SERVER, streaming::DOWNLOAD_CHUNK},
-    results::{Row, row, rows},
+    results::{
+        Row,
+        orders::{Order, order, orders},
+        row, rows,
+    },
     spool::nacp::FILLING_SENDERS,
     tally::TALLY,
 };
@@ -44,6 +48,8 @@ pub const TRACE: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 pub trait Telemetry {
     async fn list(&self, count: u32) -> Result<Vec<Row>, HandlerError>;
     async fn export(&self, count: u32, out: Sender<Row>) -> Result<(), HandlerError>;
+    async fn list_orders(&self, count: u32) -> Result<Vec<Order>, HandlerError>;
+    async fn export_orders(&self, count: u32, out: Sender<Order>) -> Result<(), HandlerError>;
     async fn report(&self, record: Record) -> Result<(), HandlerError>;
     async fn exchange(&self, record: Record) -> Result<Record, HandlerError>;
     /// Subscribes to the caller's readings.
@@ -67,6 +73,17 @@ impl Telemetry for Collector {
     async fn export(&self, count: u32, mut out: Sender<Row>) -> Result<(), HandlerError> {
         for id in 0..count {
             out.send(row(id)).await?;
+        }
+        Ok(())
+    }
+
+    async fn list_orders(&self, count: u32) -> Result<Vec<Order>, HandlerError> {
+        Ok(orders(count).await)
+    }
+
+    async fn export_orders(&self, count: u32, mut out: Sender<Order>) -> Result<(), HandlerError> {
+        for number in 0..count {
+            out.send(order(number)).await?;
         }
         Ok(())
     }

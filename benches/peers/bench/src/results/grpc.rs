@@ -16,7 +16,11 @@ use tonic::{
     },
 };
 
-use super::{Lister, Row, TIMEOUT, row, rows};
+use super::{
+    Lister, Row, Shape, TIMEOUT,
+    orders::{OrderMessage, order, orders},
+    received, row, rows,
+};
 use crate::{
     device::{Site, nacp::TRACE},
     fleet::keys::Keys,
@@ -38,6 +42,13 @@ pub struct Rows {
     rows: Vec<Row>,
 }
 
+/// `message Orders { repeated Order orders = 1; }`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Orders {
+    #[prost(message, repeated, tag = "1")]
+    orders: Vec<OrderMessage>,
+}
+
 struct Service;
 
 #[tonic::async_trait]
@@ -52,6 +63,21 @@ impl Stock for Service {
     async fn export(&self, count: Request<u32>) -> Result<Response<Self::ExportStream>, Status> {
         let rows = stream::iter(0..count.into_inner()).map(row).map(Ok);
         Ok(Response::new(rows.boxed()))
+    }
+
+    async fn list_orders(&self, count: Request<u32>) -> Result<Response<Orders>, Status> {
+        let orders = orders(count.into_inner()).await;
+        Ok(Response::new(Orders { orders }))
+    }
+
+    type ExportOrdersStream = BoxStream<'static, Result<OrderMessage, Status>>;
+
+    async fn export_orders(
+        &self,
+        count: Request<u32>,
+    ) -> Result<Response<Self::ExportOrdersStream>, Status> {
+        let orders = stream::iter(0..count.into_inner()).map(|number| Ok(order(number).into()));
+        Ok(Response::new(orders.boxed()))
     }
 }
 
@@ -77,20 +103,26 @@ pub(super) async fn connect(site: &Site, window: Option<u32>) -> Result<StockCli
 }
 
 impl Lister for StockClient<Channel> {
-    async fn rows(&mut self, count: u32) -> Result<Vec<Row>> {
+    async fn fetch(&mut self, shape: Shape, count: u32) -> Result<usize> {
         let mut request = traced(count);
         request.set_timeout(TIMEOUT);
-        Ok(self.list(request).await?.into_inner().rows)
+        Ok(match shape {
+            Shape::Rows => self.list(request).await?.into_inner().rows.len(),
+            Shape::Orders => self.list_orders(request).await?.into_inner().orders.len(),
+        })
     }
 }
 
-/// Returns how many rows of a stream have arrived.
-pub(super) async fn export(mut client: StockClient<Channel>, count: u32) -> Result<u32> {
-    let (mut stream, mut received) = (client.export(traced(count)).await?.into_inner(), 0);
-    while stream.message().await?.is_some() {
-        received += 1;
+/// Returns how many items of a stream have arrived.
+pub(super) async fn export(
+    mut client: StockClient<Channel>,
+    shape: Shape,
+    count: u32,
+) -> Result<u32> {
+    match shape {
+        Shape::Rows => received(client.export(traced(count)).await?.into_inner()).await,
+        Shape::Orders => received(client.export_orders(traced(count)).await?.into_inner()).await,
     }
-    Ok(received)
 }
 
 fn traced(count: u32) -> Request<u32> {

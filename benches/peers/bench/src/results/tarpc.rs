@@ -19,7 +19,11 @@ use tokio_rustls::{
     },
 };
 
-use super::{Lister, Row, rows};
+use super::{
+    Lister, Row, Shape,
+    orders::{Order, orders},
+    rows,
+};
 use crate::{
     device::Site,
     fleet::keys::Keys,
@@ -29,6 +33,7 @@ use crate::{
 #[::tarpc::service]
 pub(super) trait Stock {
     async fn list(count: u32) -> Vec<Row>;
+    async fn list_orders(count: u32) -> Vec<Order>;
 }
 
 #[derive(Clone)]
@@ -37,6 +42,10 @@ struct Service;
 impl Stock for Service {
     async fn list(self, _: context::Context, count: u32) -> Vec<Row> {
         rows(count).await
+    }
+
+    async fn list_orders(self, _: context::Context, count: u32) -> Vec<Order> {
+        orders(count).await
     }
 }
 
@@ -77,7 +86,10 @@ pub(super) async fn connect(site: &Site) -> Result<StockClient> {
 }
 
 impl Lister for StockClient {
-    async fn rows(&mut self, count: u32) -> Result<Vec<Row>> {
-        Ok(self.list(context::current(), count).await?)
+    async fn fetch(&mut self, shape: Shape, count: u32) -> Result<usize> {
+        Ok(match shape {
+            Shape::Rows => self.list(context::current(), count).await?.len(),
+            Shape::Orders => self.list_orders(context::current(), count).await?.len(),
+        })
     }
 }
