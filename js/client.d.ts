@@ -45,8 +45,8 @@ export type ConnectionState = "connecting" | "online" | "offline" | "unauthorize
 export type Caller = Pick<Link, "request" | "run" | "stream" | "watch">;
 
 /**
- * A session with a server, which survives reconnects. Requests ask for the readable form, and send values as `JSON.stringify` would,
- * except that bytes, a `bigint`, a `Map`, a `Set` and non-finite numbers are kept.
+ * A session with a server, which survives reconnects. Requests send values as `JSON.stringify` would, except that bytes, a `bigint`, a `Map`,
+ * a `Set` and non-finite numbers are kept. In what they yield, a date is its milliseconds, and a map with number or boolean keys is an object.
  *
  * A request runs at most once, unless it is `idempotent`. If it has no key and was transmitted, and the next connection leads to another
  * process or to a server that has forgotten the session, it fails with `session-lost` or `peer-gone`, and `RequestError.mayHaveRun` is set.

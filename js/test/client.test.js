@@ -12,6 +12,7 @@ import { NApp } from "../nacp.js";
 import { made, never } from "./apps.js";
 import { collect } from "./network.js";
 import { reservedAddress } from "./port.js";
+import { requestsTo, scenario, settled } from "./scenario.js";
 
 const TIME = "2026-01-02T03:04:05.678Z";
 const READABLE = { "nacp-form": "readable" };
@@ -133,7 +134,7 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   assert.deepEqual(await connection.request("echo", value), JSON.parse(JSON.stringify(value)));
   const kept = [Uint8Array.of(1), 2n ** 64n, Infinity];
   const [bytes, ...rest] = await connection.request("echo", [Buffer.of(1), ...kept.slice(1), new Set([date]), new Map([[1, date]])]);
-  assert.deepEqual([Uint8Array.from(bytes), ...rest], [...kept, new Set([TIME]), new Map([[1, TIME]])]);
+  assert.deepEqual([Uint8Array.from(bytes), ...rest], [...kept, new Set([TIME]), { 1: TIME }]);
   assert.deepEqual([...(await connection.request("echo", { toJSON: () => Uint8Array.of(1).buffer }))], [1]);
 
   const job = connection.run("input", date);
@@ -150,6 +151,34 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   await assert.rejects(connection.request("echo", { user: Promise.resolve() }), new TypeError("a value of the type Promise cannot be sent: await it first"));
   const numbers = [NaN, -Infinity, 2 ** 53 - 1, 1e300, 2n ** 53n + 1n, 2n ** 64n + 1n, -(2n ** 63n)];
   assert.deepEqual(await connection.request("echo", numbers), numbers);
+});
+
+test("whatever a request yields has the keys and dates of JSON", async (t) => {
+  const kept = () => [new Map([[1, 2], ["1", 3]]), new Map([[[], 1]]), Uint8Array.of(1)];
+  const value = () => new Map([[7, { at: [new Date(5)], flags: new Map([[true, new Date(6)]]), kept: kept() }]]);
+  const expected = { 7: { at: [5], flags: { true: 6 }, kept: kept() } };
+  const { app, address } = await serve({ abilities: { value } });
+  app.job("report", (_, { progress }) => (progress(value()), value()));
+  app.stream("items", async function* () {
+    yield value();
+  });
+  const connection = connect(t, `chat@${address}`);
+  const job = connection.run("report");
+  const yielded = [await connection.request("value"), ...(await collect(job)), await job.response()];
+  yielded.push(...(await collect(connection.stream("items"))), await connection.watch("items").recv());
+  assert.deepEqual(yielded, Array(5).fill(expected));
+});
+
+test("a method's own error has the keys and dates of JSON", async (t) => {
+  const { app, connect } = scenario(t);
+  const wire = await connect();
+  const link = app.links.get("peer");
+  const outcomes = [nacp.callMethod(link, "call")(), nacp.jobMethod(link, "job")().response()].map((it) => it.catch((error) => error.value));
+  await settled();
+  for (const request of [...requestsTo(wire, "call"), ...requestsTo(wire, "job")]) {
+    wire.answer(request, { error: "no", value: new Map([[1, new Date(5)]]) }, { isOk: false, whyNotOk: "processor-failed" });
+  }
+  assert.deepEqual(await Promise.all(outcomes), [{ 1: 5 }, { 1: 5 }]);
 });
 
 for (const [kind, open] of Object.entries({ connection: connect, link: (_, target) => made(NApp).connect(target) })) {

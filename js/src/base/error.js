@@ -218,3 +218,12 @@ export function lastingCause(error) {
 
 /** The cause of a failed dial whose credentials the proxy has rejected. Repeating them can lock the account. */
 export class ProxyDenial extends Error {}
+
+/**
+ * Converts the value of a handler's own error, if it is one.
+ * @param {unknown} error
+ * @param {{ received(value: unknown): unknown }} [conversion]
+ */
+export function convertValue(error, conversion) {
+  if (conversion && error instanceof RequestError && error.value !== undefined) error.value = conversion.received(error.value);
+}

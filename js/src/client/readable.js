@@ -3,21 +3,24 @@
 
 import { isPlainObject } from "../base/fields.js";
 import { CONVERT } from "../link/link.js";
-import { toSendable } from "./values.js";
+import { toReceived, toSendable } from "./values.js";
 
 /** @typedef {import("../../nacp.js").WatchOptions["headers"]} Headers */
 
+/** Without it, a Rust server of 0.2 responds with 16 bytes for a UUID. */
 const READABLE = { "nacp-form": "readable" };
 
+const AS_JSON = { sent: toSendable, received: toReceived };
+
 /**
- * Converts only what is sent. That is all for a join, which takes no headers.
+ * Converts values without asking for a form. That is all for a join, which takes no headers.
  * @template {object} Options
  * @param {Options} [options]
  * @returns {Options}
  */
 export function sendable(options = /** @type {Options} */ ({})) {
   if (!isPlainObject(options)) throw new TypeError("the options of a request must be a plain object, such as `{ signal }`");
-  return { ...options, [CONVERT]: toSendable };
+  return { ...options, [CONVERT]: AS_JSON };
 }
 
 /**
@@ -38,10 +41,10 @@ export function readable(options) {
 export function readableWatch(options) {
   const compute = options?.headers;
   if (typeof compute !== "function") return readable(options);
-  return { .../** @type {Options} */ (options), headers: async () => withForm(await compute()), [CONVERT]: toSendable };
+  return { .../** @type {Options} */ (options), headers: async () => withForm(await compute()), [CONVERT]: AS_JSON };
 }
 
-/** @param {Headers} headers A caller may still choose the form. */
+/** @param {Headers} headers */
 function withForm(headers) {
   // Spreading a `Headers`, a `Map` or a function would silently send none.
   if (!isPlainObject(headers ?? {})) throw new TypeError("the headers of a request must be a plain object, such as `{ trace: id }`");

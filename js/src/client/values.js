@@ -1,7 +1,9 @@
 // @ts-check
-// Converts the values of a page as `JSON.stringify` would, except those that JSON would lose or reject.
+// Converts the values of a page as `JSON.stringify` would, except those that JSON would lose or reject, and gives what it receives
+// the shape of its schema.
 
 import { Tagged, keysOf, setOwn } from "../wire/cbor.js";
+import { isPlainObject } from "../base/fields.js";
 import { PROTOCOL } from "../base/limits.js";
 import { checkSendable } from "../streams/source.js";
 
@@ -55,4 +57,26 @@ function convertContainer(container, depth) {
   const copy = {};
   for (const key of keysOf(container)) setOwn(copy, key, convert(Reflect.get(container, key), key, depth));
   return copy;
+}
+
+/**
+ * Turns each `Date` into its milliseconds, and each `Map` with a number or a boolean as a key into an object, as JSON has those Rust values.
+ * @param {any} value It has just been decoded, so it is changed in place, and its depth is bounded.
+ * @returns {unknown}
+ */
+export function toReceived(value) {
+  if (typeof value !== "object" || value === null) return value;
+  if (value instanceof Date) return value.getTime();
+  if (value instanceof Map) return receivedMap(value);
+  if (Array.isArray(value)) return value.map(toReceived);
+  for (const key of isPlainObject(value) ? Object.keys(value) : []) value[key] = toReceived(value[key]);
+  return value;
+}
+
+/** @param {Map<unknown, unknown>} map */
+function receivedMap(map) {
+  const entries = Array.from(map, ([key, value]) => /** @type {[any, unknown]} */ ([toReceived(key), toReceived(value)]));
+  const object = entries.every(([key]) => typeof key !== "object") && Object.fromEntries(entries);
+  // The keys 1 and "1" would be one.
+  return object && Object.keys(object).length === map.size ? object : new Map(entries);
 }

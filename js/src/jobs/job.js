@@ -3,7 +3,7 @@
 import { onAbort } from "./abandon.js";
 import { call } from "../base/callback.js";
 import { Encoded } from "../wire/cbor.js";
-import { ABORTED, EXPIRED, RequestError, isUnavailable, noteEarlierAttempt } from "../base/error.js";
+import { ABORTED, EXPIRED, RequestError, convertValue, isUnavailable, noteEarlierAttempt } from "../base/error.js";
 import { LEAVE } from "./leave.js";
 import { PartCounter } from "./parts.js";
 import { explainRefusal, unsupported } from "./scheduling.js";
@@ -165,7 +165,11 @@ export class Job extends Stream {
   }
 
   #convert(value) {
-    return this.#options.convert ? this.#options.convert(value) : value;
+    return this.#options.convert ? this.#options.convert.sent(value) : value;
+  }
+
+  #received(value) {
+    return this.#options.convert ? this.#options.convert.received(value) : value;
   }
 
   /** Repeats the first request until one may have started. */
@@ -226,8 +230,9 @@ export class Job extends Stream {
     try {
       const { payload: result, meta } = await response;
       this.isJoined = meta.isJoined;
-      return result;
+      return this.#received(result);
     } catch (error) {
+      convertValue(error, this.#options.convert);
       const isUnknown = !this.#hasOutcome && error.kind === (target === "NApp.join" ? "not-found" : "expired");
       // To a resubmission, `expired` means that the job has succeeded, and so was not aborted.
       if (isUnknown && mode === "abort" && this.#isJoin) throw new RequestError("processor-failed", ABORTED);
@@ -432,7 +437,7 @@ export class Job extends Stream {
 
   push(value, taken, size) {
     this.#hasArrived = true;
-    super.push(value, taken, size);
+    super.push(this.#received(value), taken, size);
   }
 
   /** Milliseconds between the heartbeats that the last status asked for, or `Infinity`. */

@@ -26,7 +26,7 @@ import { keepUnproxied } from "../base/unproxied.js";
 
 /**
  * @typedef {object} InternalOptions
- * @property {(value: unknown) => unknown} [convert] Applied to each value that is sent.
+ * @property {import("../link/link.js").Conversion} [convert]
  * @property {boolean} [isNeverHeld] A watch or a resumed download repeats its requests itself.
  * @property {number} [login]
  */
@@ -72,7 +72,8 @@ export class StreamJob {
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     // The error of a source must reach an application that only reads the output.
     const hasEnded = () => (pair.hasReceivedAll && !this.#hasSourceFailed) || this.#checkEnd();
-    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded, signal, leave: () => pair.stopReading() });
+    const decode = (/** @type {Uint8Array} */ item) => (convert ? convert.received(link.decode(item)) : link.decode(item));
+    this.#output = new Reader(pair, { decode, hasEnded, signal, leave: () => pair.stopReading() });
     pair.onfailure = (error) => link.dropCall(this.id, error);
     pair.onstop = () => this.#source.close();
     this.#response = this.#follow();
@@ -153,7 +154,7 @@ export class StreamJob {
         if (pair.outflow.isStopped) return;
         const { done, value } = await source.next();
         if (done) return pair.finish(END);
-        const item = encode(this.#convert ? this.#convert(value) : value);
+        const item = encode(this.#convert ? this.#convert.sent(value) : value);
         pair.write(item);
         this.#meter?.handleItem(value, item.length);
       }

@@ -45,7 +45,7 @@ export class Watch {
    * @param {import("./streamjob.js").Link & ObservedLink} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {WatchOptions & { convert?: (value: unknown) => unknown }} options
+   * @param {WatchOptions & { convert?: import("../link/link.js").Conversion }} options
    */
   constructor(link, name, argument, { timeout, headers, signal, keepTrying, convert }) {
     this.name = name;
@@ -135,14 +135,14 @@ export class Watch {
   /**
    * @param {unknown} givenArgument
    * @param {WatchOptions["headers"]} headers
-   * @param {(value: unknown) => unknown} [convert]
+   * @param {import("../link/link.js").Conversion} [convert]
    */
   async #follow(givenArgument, headers, convert) {
     // The caller may change the argument before a later attempt.
-    const argument = new Encoded(convert ? convert(givenArgument) : givenArgument);
+    const argument = new Encoded(convert ? convert.sent(givenArgument) : givenArgument);
     while (!this.#end) {
       try {
-        await this.#attempt(argument, headers);
+        await this.#attempt(argument, headers, convert);
       } catch (error) {
         const delay = this.#reopening.handleFailure(error, performance.now(), Math.random());
         if (this.#end || delay === undefined) throw error;
@@ -159,8 +159,9 @@ export class Watch {
    * Opens one stream, and drains it. Resolves only once the watch has ended.
    * @param {Encoded} argument
    * @param {WatchOptions["headers"]} source
+   * @param {import("../link/link.js").Conversion} [convert]
    */
-  async #attempt(argument, source) {
+  async #attempt(argument, source, convert) {
     this.#reopening.handleAttempt(performance.now());
     // The link comes first, so that an outage neither ages a token nor causes calls for new ones.
     while (!this.#end && this.#link.state !== "online") await this.#waiter.changed();
@@ -169,7 +170,9 @@ export class Watch {
     const headers = typeof source === "function" ? await this.#computeHeaders(source) : source;
     if (this.#end) return;
     this.#reopening.handleRequest(performance.now());
-    this.#job = new StreamJob(this.#link, this.name, argument, { headers: copyHeaders(headers), isNeverHeld: true, login: this.#waiter.login });
+    // The argument has been converted already.
+    const options = { headers: copyHeaders(headers), convert: convert && { ...convert, sent: (/** @type {unknown} */ value) => value } };
+    this.#job = new StreamJob(this.#link, this.name, argument, { ...options, isNeverHeld: true, login: this.#waiter.login });
     this.#job.onstate = () => {
       this.#reopening.handleStatus(performance.now());
       this.#reportState();

@@ -7,7 +7,7 @@ import { Calls } from "./calls.js";
 import { Encoded } from "../wire/cbor.js";
 import { CurrentMessages, describeRequests } from "./current.js";
 import { Departure } from "./departure.js";
-import { LASTING, NOT_ADMITTED, RequestError, describeSizes } from "../base/error.js";
+import { LASTING, NOT_ADMITTED, RequestError, convertValue, describeSizes } from "../base/error.js";
 import { CALL_OPTIONS, checkFields, checkFlag, checkRequest, copyHeaders } from "../base/fields.js";
 import { flowOf } from "../delivery/flow.js";
 import { FrameError } from "../wire/frames.js";
@@ -57,7 +57,13 @@ const SILENCES = new Set(["ack-timeout", "heartbeat-timeout"]);
 const REPEATABLE = /^NApp\.(add|batches|enqueue|find|health|history|introduce|jobs|locate|log|members|pause|queues|results)$/;
 /** The option by which a request belongs to an earlier login. */
 const LOGIN = Symbol("login");
-/** The option with a function that converts each value which a request sends: its argument, its items and its signals. */
+/**
+ * @typedef {object} Conversion
+ * @property {(value: unknown) => unknown} sent Applied to a request's argument, its items and its signals.
+ * @property {(value: unknown) => unknown} received Applied to its result, its progress updates, its items and its handler's error.
+ */
+
+/** The option with a `Conversion`. */
 export const CONVERT = Symbol("convert");
 
 /**
@@ -164,11 +170,13 @@ export class Link {
       checkRequest(options, CALL_OPTIONS);
       const { timeout, headers, signal, idempotent = REPEATABLE.test(name), [LOGIN]: login = this.currentLogin, [CONVERT]: convert } = options;
       signal?.throwIfAborted();
-      const argument = convert ? convert(given) : given;
+      const argument = convert ? convert.sent(given) : given;
       const terms = { timeout, headers: copyHeaders(headers), signal, login, idempotent };
       this.#seek();
-      return (await (this.isHolding ? this.#askPatiently(name, argument, terms) : this.ask("ability", name, argument, terms))).payload;
+      const { payload } = await (this.isHolding ? this.#askPatiently(name, argument, terms) : this.ask("ability", name, argument, terms));
+      return convert ? convert.received(payload) : payload;
     } catch (error) {
+      convertValue(error, options?.[CONVERT]);
       return rejectCooperatively(error);
     }
   }

@@ -10,15 +10,17 @@ const MAX_INLINE = 1024;
 /** No integer type of Rust reaches this, and converting far larger keys to decimal takes more than linear time. */
 const KEY_LIMIT = 2n ** 128n;
 
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
 const encoder = new TextEncoder();
 
 /**
  * Returns a digest of a decoded value that ignores what depends on the sender's language: the order of maps and sets, the type of a number
- * or a key, null versus undefined, entries with either as their value, and a date versus its milliseconds.
+ * or a key, null versus undefined, entries with either as their value, and how a date, bytes, a UUID or a float of 32 bits is spelled.
  * @param {unknown} value
  */
 export function digest(value) {
-  return sha256(encoder.encode(canonical(value)));
+  return sha256(encoder.encode(canonical(value ?? {})));
 }
 
 /**
@@ -37,17 +39,32 @@ function canonical(value) {
  */
 function describe(value) {
   if (value === null || value === undefined) return "null";
+  if (typeof value === "string" && UUID.test(value)) return describe(value.match(/\w\w/g)?.map((pair) => Number.parseInt(pair, 16)));
   if (typeof value === "string") return `"${value.length}"${value}`;
   if (isInteger(value)) return `x${BigInt(value).toString(16)}`;
+  if (typeof value === "number") return String(shortest(value));
   if (typeof value !== "object") return String(value);
   if (value instanceof Uint8Array) return `bytes(${sha256(value)})`;
   if (value instanceof Date) return describe(value.getTime());
   if (value instanceof Tagged) return `tag(${value.tag},${canonical(value.value)})`;
   if (value instanceof Set) return `set(${Array.from(value, canonical).sort()})`;
+  if (Array.isArray(value) && value.every((item) => typeof item === "number" && item === (item & 0xff))) return describe(Uint8Array.from(value));
   if (Array.isArray(value)) return `[${value.map(canonical)}]`;
   const entries = value instanceof Map ? [...value] : Object.entries(value);
   const present = entries.filter(([, item]) => item !== null && item !== undefined);
   return `{${present.map(([key, item]) => `${canonical(normalizeKey(key))}:${canonical(item)}`).sort()}}`;
+}
+
+/**
+ * Returns the shortest decimal that identifies a float of 32 bits, and any other number as it is.
+ * @param {number} float
+ */
+function shortest(float) {
+  if (Math.fround(float) !== float) return float;
+  for (let digits = 1; ; digits++) {
+    const decimal = Number(float.toPrecision(digits));
+    if (Math.fround(decimal) === float) return decimal;
+  }
 }
 
 /**
