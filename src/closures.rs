@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nacp_jobs::Streaming;
-use nacp_proto::{Entry, Form, Payload, UnknownFields};
+use nacp_proto::{Entry, Payload, UnknownFields};
 use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -152,8 +152,7 @@ where
     async fn handle(&self, ctx: AbilityContext, payload: Payload) -> Result<Payload, HandlerError> {
         let args = decode(&ctx.invocation, &payload)?;
         drop(payload);
-        let form = ctx.form();
-        encode(form, (self.closure)(ctx, args).await)
+        encode((self.closure)(ctx, args).await)
     }
 }
 
@@ -167,14 +166,14 @@ where
     E: Into<HandlerError> + Send + 'static,
 {
     async fn run(&self, ctx: JobContext, payload: Payload) -> Result<Payload, HandlerError> {
-        let (form, running) = {
+        let running = {
             // A future keeps room for each variable in scope that has been borrowed, and a job may be idle for long.
             let (ctx, payload) = (ctx, payload);
             let args = decode(&ctx.invocation, &payload)?;
             drop(payload);
-            (ctx.form(), (self.closure)(ctx, args))
+            (self.closure)(ctx, args)
         };
-        encode(form, running.await)
+        encode(running.await)
     }
 }
 
@@ -196,15 +195,13 @@ fn decode<A: DeserializeOwned + 'static>(
 
 #[inline]
 fn encode<R: Serialize + 'static, E: Into<HandlerError>>(
-    form: Form,
     result: Result<R, E>,
 ) -> Result<Payload, HandlerError> {
     let result = result.map_err(Into::into)?;
     if let Some(bytes) = <dyn Any>::downcast_ref::<Bytes>(&result) {
         return Ok(Payload::byte_string(bytes.clone()));
     }
-    form.encode(&result)
-        .map_err(|error| HandlerError::answer_lost(&error))
+    Payload::new(&result).map_err(|error| HandlerError::answer_lost(&error))
 }
 
 /// A closure over raw payloads.

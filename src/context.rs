@@ -1,6 +1,4 @@
-use nacp_proto::{
-    AppId, Form, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal,
-};
+use nacp_proto::{AppId, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal};
 use nacp_runtime::{Invocation, cooperate_on_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -112,14 +110,6 @@ macro_rules! common {
                 self.invocation.extension()
             }
 
-            #[inline]
-            pub(crate) fn form(&self) -> Form {
-                match self.invocation.driver().form() {
-                    Form::Binary => Form::requested_by(self.headers()),
-                    form => form,
-                }
-            }
-
             /// Returns a handle to the local app that does not keep it alive.
             pub fn napp(&self) -> NApp {
                 NApp::unowned(self.invocation.driver())
@@ -199,7 +189,7 @@ macro_rules! common {
             pub async fn respond<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
                 Ok(self
                     .invocation
-                    .respond(cooperate_on_error(self.form().encode(value)).await?)
+                    .respond(cooperate_on_error(Payload::new(value)).await?)
                     .await?)
             }
         }
@@ -245,7 +235,7 @@ impl JobContext {
     ///
     /// [`PayloadError`] if the value cannot be encoded.
     pub fn progress<T: Serialize + ?Sized>(&self, report: &T) -> Result<(), PayloadError> {
-        self.invocation.progress(&self.form().encode(report)?);
+        self.invocation.progress(&Payload::new(report)?);
         Ok(())
     }
 
@@ -268,7 +258,7 @@ impl JobContext {
         &self,
         report: &T,
     ) -> Result<(), SendError> {
-        let payload = cooperate_on_error(self.form().encode(report)).await?;
+        let payload = cooperate_on_error(Payload::new(report)).await?;
         Ok(self.invocation.send_progress(payload).await?)
     }
 
@@ -292,7 +282,7 @@ impl JobContext {
     pub async fn part<T: Serialize + ?Sized>(&self, part: &T) -> Result<(), SendError> {
         Ok(self
             .invocation
-            .send_part(cooperate_on_error(self.form().encode(part)).await?)
+            .send_part(cooperate_on_error(Payload::new(part)).await?)
             .await?)
     }
 
@@ -312,7 +302,7 @@ impl JobContext {
         state: &T,
     ) -> Result<(), CheckpointError> {
         self.invocation
-            .checkpoint(cooperate_on_error(self.invocation.driver().form().encode(state)).await?)
+            .checkpoint(cooperate_on_error(Payload::new(state)).await?)
             .await
             .map_err(|error| CheckpointError::Storage(error.into()))
     }

@@ -264,7 +264,9 @@ impl Job {
     /// Dropping the future withdraws the signal unless it has been transmitted.
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
         self.response
-            .send(cooperate_on_error(self.response.input(value)).await?)
+            .send(Signal::Normal(
+                cooperate_on_error(Payload::new(value)).await?,
+            ))
             .await
     }
 
@@ -472,20 +474,12 @@ impl JobResponse {
         Ok(self.call.signal(signal).await?)
     }
 
-    /// Encodes an input signal in the app's form.
-    pub(crate) fn input<T: Serialize + ?Sized>(&self, value: &T) -> Result<Signal, SendError> {
-        Ok(Signal::Normal(self.call.driver().form().encode(value)?))
-    }
-
     /// Sends every item of a stream as input, with the errors and cancel safety of [`Job::signal_all`].
     pub async fn signal_all(&self, inputs: impl Stream<Item: Serialize>) -> Result<(), SendError> {
         let mut encoded = Ok(());
         let payloads = inputs.scan((), |(), input| {
             future::ready(
-                self.call
-                    .driver()
-                    .form()
-                    .encode(&input)
+                Payload::new(&input)
                     .map_err(|error| encoded = Err(error))
                     .ok(),
             )

@@ -113,7 +113,7 @@ pub use nacp_transport_ws as websocket;
 pub use nacp_link::Undelivered;
 #[cfg(feature = "macros")]
 pub use nacp_macros::service;
-pub use nacp_proto::{AppId, AppIdError, Form, Headers, MessageId, Payload};
+pub use nacp_proto::{AppId, AppIdError, Headers, MessageId, Payload};
 pub use nacp_runtime::{
     CallError, ConnectError, HandlerError, IntoAppId, Rejection, RequestError, SendError,
 };

@@ -170,7 +170,7 @@ impl NApp {
         name: &str,
         args: &(impl Serialize + ?Sized),
     ) -> Request<R> {
-        Request::new(self.outgoing(to, name, self.encode(args)))
+        Request::new(self.outgoing(to, name, Payload::new(args)))
     }
 
     /// Calls an ability of another app with an encoded payload, and returns the result undecoded.
@@ -195,7 +195,7 @@ impl NApp {
         name: &str,
         args: &(impl Serialize + ?Sized),
     ) -> JobRequest {
-        JobRequest::new(self.outgoing(to, name, self.encode(args)))
+        JobRequest::new(self.outgoing(to, name, Payload::new(args)))
     }
 
     /// Like [`run`](Self::run), with an encoded payload.
@@ -276,7 +276,7 @@ impl NApp {
     /// [`EmitError::Encode`] if the value cannot be encoded.
     #[doc(alias = "publish")]
     pub fn emit(&self, name: &str, value: &(impl Serialize + ?Sized)) -> Result<usize, EmitError> {
-        Ok(self.emit_raw(name, self.encode(value)?))
+        Ok(self.emit_raw(name, Payload::new(value)?))
     }
 
     /// Like [`emit`](Self::emit), with an encoded payload.
@@ -302,7 +302,7 @@ impl NApp {
         name: &str,
         value: &(impl Serialize + ?Sized),
     ) -> Result<usize, NotifyError> {
-        let payload = cooperate_on_error(self.encode(value)).await?;
+        let payload = cooperate_on_error(Payload::new(value)).await?;
         match self
             .driver()
             .notify(&cooperate_on_error(to.into_app_id()).await?, name, &payload)
@@ -445,11 +445,6 @@ impl NApp {
             route: Route::shared(driver),
             _owner: None,
         }
-    }
-
-    /// Encodes an application value in the app's form.
-    pub(crate) fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Payload, PayloadError> {
-        self.driver().form().encode(value)
     }
 
     #[inline]

@@ -13,8 +13,8 @@ pub struct WithSchema<H>(H);
 /// Adds the JSON Schemas of a handler's argument and result to its
 /// [declaration](crate::NApp::introduce). Both types must implement [`JsonSchema`].
 ///
-/// `nacp-cli` displays the schemas and validates arguments against them. They describe the
-/// [readable form](nacp_proto::Form), which a handler always accepts and returns on request.
+/// `nacp-cli` displays the schemas and validates arguments against them. They describe a value as JSON has it, which
+/// a handler always accepts.
 ///
 /// ```
 /// use nacp::serving::with_schema;

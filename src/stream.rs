@@ -69,9 +69,5 @@ impl AnyRequest<()> {
 
 fn ends<I, O>(call: Arc<Call>) -> (Sender<I>, Receiver<O>, Job) {
     let (writer, reader) = call.streams();
-    (
-        Sender::new(writer, call.driver().form()),
-        Receiver::new(reader),
-        Job::new(call),
-    )
+    (Sender::new(writer), Receiver::new(reader), Job::new(call))
 }

@@ -25,6 +25,7 @@ mod store_urls;
 mod streams;
 mod templates;
 mod units;
+mod values;
 
 // The sources that `proxies` includes import these from the root of their crate.
 #[expect(unreachable_pub, reason = "public in its own crate")]
@@ -51,3 +52,4 @@ pub use store_urls::store_urls;
 pub use streams::streams;
 pub use templates::templates;
 pub use units::units;
+pub use values::values;

@@ -99,3 +99,8 @@ fn no_error_shows_a_password() {
 fn no_argument_becomes_an_option() {
     run("templates", nacp_fuzz::templates);
 }
+
+#[test]
+fn nested_shapes_arrive_equal_or_are_refused() {
+    run("values", nacp_fuzz::values);
+}

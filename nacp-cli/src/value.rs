@@ -22,16 +22,17 @@ pub(crate) mod template;
 mod to_json;
 pub(crate) mod toml_text;
 
-use nacp::proto::{Form, Headers, Payload, UnknownFields};
+use nacp::proto::{Headers, Payload, READABLE_FORM, UnknownFields};
 
 pub use from_json::{ValueError, payload};
 pub use syntax::SyntaxError;
 pub use to_json::Json;
-pub(crate) use to_json::{shown, to_json};
+pub(crate) use to_json::{shown, shown_answer, to_json};
 
 /// Returns the headers of a request whose argument a person has written, and whose result is shown as JSON.
 pub(crate) fn headers() -> Headers {
-    let mut headers = Form::Readable.to_headers();
+    let (name, value) = READABLE_FORM;
+    let mut headers = Headers::from([(name.to_owned(), value.to_owned())]);
     UnknownFields::Refuse.set_in(&mut headers);
     headers
 }
@@ -163,5 +164,23 @@ mod tests {
                 .to_string()
                 .starts_with("not JSON: ")
         );
+    }
+
+    #[test]
+    fn an_answer_has_the_keys_and_dates_of_a_schema() {
+        for (sent, answer) in [
+            (
+                r#"{"$map":[[-1,1],[true,2],["a",3],[5000000000,4]]}"#,
+                r#"{"-1":1,"true":2,"a":3,"5000000000":4}"#,
+            ),
+            (
+                r#"{"$map":[[{"$tag":1,"value":7},{"$tag":1,"value":-1.5}]]}"#,
+                r#"{"7000":-1500}"#,
+            ),
+            (r#"{"$map":[[null,1]]}"#, r#"{"$map":[[null,1]]}"#),
+            (r#"{"$tag":1,"value":"a"}"#, r#"{"$tag":1,"value":"a"}"#),
+        ] {
+            assert_eq!(Json::answer(&payload(sent).unwrap()).to_string(), answer);
+        }
     }
 }

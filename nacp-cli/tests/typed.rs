@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::process::Command;
 
-use nacp::proto::Form;
 use nacp::schemars::{self, JsonSchema};
 use nacp::serving::with_schema;
 use nacp::{AbilityContext, HandlerError, Handlers, JobContext, NApp, Payload};
@@ -104,32 +103,6 @@ async fn call_takes_and_prints_the_form_that_the_schemas_describe() {
         joined.response::<Host>().await.unwrap(),
         serde_json::from_str(ARGUMENT).unwrap()
     );
-}
-
-#[tokio::test]
-async fn progress_parts_and_results_have_the_requested_form() {
-    let (_worker, target) = worker().await;
-    let caller = NApp::builder("caller").start().await.unwrap();
-    caller.connect(&target).await.unwrap();
-    let host: Host = serde_json::from_str(ARGUMENT).unwrap();
-    for form in [Form::Binary, Form::Readable] {
-        let mut job = caller
-            .run("w", "scan", &host)
-            .headers(form.to_headers())
-            .await
-            .unwrap();
-        for is_part in [false, true] {
-            let item = job.next().await.unwrap();
-            assert_eq!(
-                (item.is_part, item.payload),
-                (is_part, form.encode(&host.ip).unwrap())
-            );
-        }
-        assert_eq!(
-            job.response::<Payload>().await.unwrap(),
-            form.encode(&host).unwrap()
-        );
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -95,7 +95,7 @@ pub(crate) const MAX_LOCATE: usize = 256;
 
 /// Encodes one of this crate's own types, which cannot fail.
 pub(crate) fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
-    Payload::binary(value).unwrap_or_default()
+    Payload::new(value).unwrap_or_default()
 }
 
 /// Copies a payload, so that holding it neither pins a receive buffer nor stays charged to its sender.

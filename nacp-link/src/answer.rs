@@ -50,7 +50,7 @@ impl Answer {
     /// `processor-rejected`, too, in the place of an answer that cannot get there: what was asked for has been done.
     pub(crate) fn lost(error: &str) -> Self {
         let kind = Some(ANSWER_LOST);
-        let payload = Payload::binary(&Failure { error, kind }).unwrap_or_default();
+        let payload = Payload::new(&Failure { error, kind }).unwrap_or_default();
         Self::not_ok("processor-rejected", payload)
     }
 
@@ -81,7 +81,7 @@ impl Answer {
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             is_draining: bool,
         }
-        let payload = Payload::binary(&Unavailable {
+        let payload = Payload::new(&Unavailable {
             error,
             is_unavailable: true,
             is_draining,
@@ -193,5 +193,5 @@ struct Failure<'a> {
 }
 
 fn error_payload(error: &str) -> Payload {
-    Payload::binary(&Failure { error, kind: None }).unwrap_or_default()
+    Payload::new(&Failure { error, kind: None }).unwrap_or_default()
 }

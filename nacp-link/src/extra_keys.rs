@@ -6,7 +6,7 @@ use serde::Serialize;
 /// Concatenates two CBOR maps of fewer than 24 entries in total.
 pub(crate) fn extend(map: &Payload, keys: &impl Serialize) -> Option<Payload> {
     const MAP: u8 = 0xa0;
-    let keys = Payload::binary(keys).ok()?;
+    let keys = Payload::new(keys).ok()?;
     let (head, entries) = map.as_cbor().split_first()?;
     let (added, more) = keys.as_cbor().split_first()?;
     let head = head.checked_add(added.checked_sub(MAP)?)?;

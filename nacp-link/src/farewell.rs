@@ -21,7 +21,7 @@ pub(crate) struct Farewell {
 impl Farewell {
     pub(crate) fn payload(link: LinkId, started: Option<Vec<MessageId>>) -> Payload {
         let link = hex(link.0);
-        Payload::binary(&Self { link, started }).unwrap_or_default()
+        Payload::new(&Self { link, started }).unwrap_or_default()
     }
 
     /// Reads it from the whole message, since the decoded body has no payload.

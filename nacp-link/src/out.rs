@@ -86,7 +86,7 @@ impl Out {
         struct Heartbeat<'a> {
             from: &'a AppId,
         }
-        let heartbeat = Payload::binary(&Heartbeat { from: &app });
+        let heartbeat = Payload::new(&Heartbeat { from: &app });
         Self {
             app,
             heartbeat: heartbeat.unwrap_or_default(),

@@ -79,7 +79,6 @@ mod encode;
 mod encoded;
 mod escape;
 mod fields;
-mod form;
 mod frame;
 mod frame_decoder;
 mod framing;
@@ -111,7 +110,6 @@ pub use deflate::{Deflater, Inflater};
 pub use encoded::Encoded;
 #[doc(hidden)]
 pub use escape::continues_a_word;
-pub use form::Form;
 pub use frame::{FrameError, FrameHeader, MsgId};
 pub use frame_decoder::FrameDecoder;
 #[doc(hidden)]
@@ -123,7 +121,7 @@ pub use message_id::{MessageId, MessageIdError};
 pub use message_type::MessageType;
 #[doc(hidden)]
 pub use patience::Patience;
-pub use payload::{EpochMillis, Payload, PayloadError, PayloadReadError};
+pub use payload::{Draft, EpochMillis, Payload, PayloadError, PayloadReadError, READABLE_FORM};
 pub use reassembly::{Reassembler, ReassemblyLimits};
 pub use register::{
     Decl, Entry, Instance, LinkId, Native, PeerInfo, PeerInfoError, Register, Version,

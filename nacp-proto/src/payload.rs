@@ -1,17 +1,14 @@
-mod buffer;
 mod cbor;
+mod draft;
 mod epoch_millis;
 mod portable;
 mod read;
-mod readable;
 mod rewrite;
-mod watched;
 mod wide_integer;
+mod writer;
 
-use std::cell::Cell;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Once;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use castaway::cast;
@@ -25,17 +22,16 @@ use crate::{
     write,
 };
 
+pub use draft::Draft;
 pub use epoch_millis::EpochMillis;
 pub use read::PayloadReadError;
-pub(crate) use readable::Readable;
 
-use buffer::Buffer;
 use cbor::Cbor;
 use read::Method;
-use watched::Watched;
 
-/// How errors name the setting that selects the readable form.
-const SETTING: &str = "`Builder::form(Form::Readable)`";
+/// The request header without which a Rust server of 0.2 returns serde's binary form, such as 16 bytes for a `Uuid`.
+#[doc(hidden)]
+pub const READABLE_FORM: (&str, &str) = ("nacp-form", "readable");
 
 /// A message's application data: one well-formed CBOR item, kept encoded.
 ///
@@ -54,6 +50,23 @@ const SETTING: &str = "`Builder::form(Form::Readable)`";
 /// assert_eq!(payload.decode::<Reading>()?, reading);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # Values
+///
+/// A value has serde's human-readable form, as in JSON, so a `Uuid` and an IP address are strings. Unlike in JSON, bytes stay a byte
+/// string, integer and boolean keys stay scalars, and [`EpochMillis`] is a date. A value that survives a round trip through `serde_json`
+/// arrives equal, except inside internally tagged, untagged and flattened types, which serde reads through a buffer:
+///
+/// | Value | Result |
+/// | --- | --- |
+/// | a whole float beyond 32 bits, which is also an integer on the wire | that integer for an enum that takes both; an error for a visitor with only `visit_f64` |
+/// | bytes that are valid UTF-8, after an untagged variant that takes a string | that variant |
+/// | a type that writes bytes but reads only a sequence, or writes an integer key but reads only a string | `None` in a flattened `Option`, or a later untagged variant that fits |
+///
+/// Ordinary values are read in one pass. If a type refuses a payload, further passes try serde's binary form, which nacp 0.2 has sent
+/// and stored, and then present the refused items as `serde_json` would: a number as the kind that it is, a key as a string, bytes as a
+/// sequence, and a date as its ISO 8601 text. There are fewer than 100. A whole payload decodes as a `serde_json::Value` only if it
+/// is JSON. A struct does not decode from an array, nor a standard byte type from a string.
 ///
 /// # Peers written in JavaScript
 ///
@@ -85,7 +98,7 @@ pub enum PayloadError {
         message: Box<str>,
     },
     /// The bytes are not exactly one CBOR item, or nest deeper than 126 levels.
-    #[error("{0}{remedy}", remedy = length_remedy(*.0))]
+    #[error("{0}")]
     NotWellFormed(ScanError),
     /// A map has a byte string, an array or a map as a key, which the reference cannot read.
     #[error("a map key is a byte string, an array or a map (at {at})")]
@@ -113,16 +126,6 @@ impl From<ScanError> for PayloadError {
     }
 }
 
-/// JSON ignores the length that a `Serialize` declares, so a wrong one goes unnoticed there.
-const fn length_remedy(error: ScanError) -> &'static str {
-    match error {
-        ScanError::Truncated { .. } | ScanError::TrailingBytes { .. } => {
-            " (the serializer must declare the exact length of each struct, map and sequence)"
-        }
-        ScanError::InvalidHead { .. } | ScanError::TooDeep { .. } => "",
-    }
-}
-
 /// The CBOR tag of bytes that JavaScript holds in a `Uint8Array` (RFC 8746).
 const UINT8_ARRAY: u64 = 64;
 
@@ -134,7 +137,7 @@ impl Payload {
 
     /// Returns an explicit `null`. Use [`empty`](Self::empty) for an absent value.
     pub const fn null() -> Self {
-        Self::from_scanned(Bytes::from_static(&[0xf6]))
+        Self::from_scanned(Bytes::from_static(&[write::NULL]))
     }
 
     /// Returns `undefined`, the payload of a received message that has none.
@@ -148,86 +151,15 @@ impl Payload {
     /// type, serde encodes it as an array of numbers, which is much slower; use `bytes::Bytes` or
     /// `serde_bytes` there. The first long array of that kind logs a warning.
     ///
-    /// The value is in the binary [`Form`](crate::Form). If that makes a map key a byte string, an
-    /// array or a map, as it does an `IpAddr` or a `Uuid`, the whole value is serialized again in
-    /// the readable form.
-    ///
     /// # Errors
     ///
     /// Fails if serialization fails, the value nests deeper than 126 levels, or a map key is a byte
-    /// string, an array or a map in both forms.
+    /// string, an array or a map.
     #[inline]
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
-        Self::binary(value).or_else(|error| Self::with_readable_keys(value, error))
-    }
-
-    /// As [`new`](Self::new), without the second attempt in the readable form. It compiles to half as much code.
-    ///
-    /// ```
-    /// # use std::collections::BTreeMap;
-    /// # use nacp_proto::{Payload, PayloadError};
-    /// assert_eq!(Payload::binary(&("a", 1)), Payload::new(&("a", 1)));
-    /// let by_address = BTreeMap::from([(std::net::Ipv4Addr::LOCALHOST, 1)]);
-    /// assert_eq!(Payload::binary(&by_address), Err(PayloadError::MapKey { at: 1 }));
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// As `new`, and also if a map key is a byte string, an array or a map in the binary form.
-    #[inline]
-    pub fn binary<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
-        let bytes = cast!(value, &Vec<u8>).map(Vec::as_slice);
-        if let Ok(bytes) = bytes.or_else(|value| cast!(value, &[u8])) {
-            return Ok(Self::byte_string(bytes.to_vec()));
-        }
-        Self::serialized(value)
-    }
-
-    /// Encodes a value whose binary form failed with `error`, if its map keys were the reason.
-    fn with_readable_keys<T: Serialize + ?Sized>(
-        value: &T,
-        error: PayloadError,
-    ) -> Result<Self, PayloadError> {
-        if !matches!(error, PayloadError::MapKey { .. }) {
-            return Err(error);
-        }
-        Self::serialized(&Readable::new(value)).map_err(|_| error)
-    }
-
-    /// Serializes a value once, in the form that it chooses.
-    #[inline]
-    pub(crate) fn serialized<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
-        let (mut cbor, has_doubt) = (Buffer::new(), Cell::new(false));
-        let written = ciborium::into_writer(&Watched::new(value, &has_doubt), &mut cbor);
-        Self::from_written(&mut cbor, written, has_doubt.get())
-    }
-
-    /// The part of [`serialized`](Self::serialized) that need not be compiled for each type.
-    fn from_written(
-        cbor: &mut Buffer,
-        written: Result<(), ciborium::ser::Error<std::io::Error>>,
-        has_doubt: bool,
-    ) -> Result<Self, PayloadError> {
-        if let Err(error) = written {
-            let message = error.to_string().into();
-            return Err(PayloadError::Refused { message });
-        }
-        if !has_doubt {
-            return Ok(Self::from_scanned(cbor.freeze()));
-        }
-        let form = portable::check(cbor.filled())?;
-        if form.has_bytes_as_numbers {
-            warn_of_numbers();
-        }
-        for at in form.wide_integers {
-            wide_integer::write_as_float(cbor.filled(), at);
-        }
-        if form.is_definite {
-            Ok(Self::from_scanned(cbor.freeze()))
-        } else {
-            Ok(Self::from_scanned(
-                rewrite::rewrite(cbor.filled())?.freeze(),
-            ))
+        match draft::as_bytes(value) {
+            Some(bytes) => Ok(Self::byte_string(bytes.to_vec())),
+            None => Draft::new(value).map(Draft::into_payload),
         }
     }
 
@@ -278,10 +210,7 @@ impl Payload {
     /// Fails if the bytes are not exactly one well-formed CBOR item of at most 127 levels.
     pub fn from_received(cbor: impl Into<Bytes>) -> Result<Self, PayloadError> {
         let cbor = cbor.into();
-        let mut scanner = Scanner::new(&cbor);
-        // The enclosing message takes one level.
-        scanner.skip_item(MAX_DEPTH - 1)?;
-        scanner.finish()?;
+        scan_received(&cbor)?;
         Ok(Self::from_scanned(cbor))
     }
 
@@ -295,7 +224,7 @@ impl Payload {
         Self::from_scanned(self.0.whole().slice_ref(item))
     }
 
-    /// Deserializes the payload from either [`Form`](crate::Form).
+    /// Deserializes the payload.
     ///
     /// Byte strings decode with or without tag 64, which the reference implementation adds.
     /// JavaScript typed arrays decode as sequences of numbers. A date decodes as [`EpochMillis`], or
@@ -304,7 +233,7 @@ impl Payload {
     /// above 64 KiB, duplicate struct fields are an error. See [`Payload`] for numbers and empty
     /// maps.
     ///
-    /// `T` may be deserialized several times. [`Form`](crate::Form) describes the limits of tagged,
+    /// `T` may be deserialized several times. [`Payload`](Self#values) lists the limits of tagged,
     /// untagged and flattened types.
     ///
     /// # Errors
@@ -352,7 +281,16 @@ impl Payload {
         })
     }
 
-    /// Gives the values to a seed that takes any. It runs once, so it may have effects.
+    /// Decodes bytes that have not been checked, as [`from_received`](Self::from_received) and [`decode`](Self::decode) would.
+    /// Those say why it returns `None`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn try_decode<T: DeserializeOwned>(cbor: &[u8]) -> Option<T> {
+        scan_received(cbor).ok()?;
+        read::read(cbor, Method::Decode).ok()
+    }
+
+    /// Gives the values to a seed that takes any, with dates as their milliseconds. It runs once, so it may have effects.
     #[doc(hidden)]
     pub fn decode_seed<'de, S: de::DeserializeSeed<'de>>(
         &'de self,
@@ -497,15 +435,11 @@ impl Payload {
     }
 }
 
-/// Warns once that bytes are being encoded as an array of numbers.
-fn warn_of_numbers() {
-    static WARNED: Once = Once::new();
-    WARNED.call_once(|| {
-        tracing::warn!(
-            "encoding a long byte sequence as an array of numbers, which is slow: use \
-             `bytes::Bytes` or `serde_bytes`"
-        );
-    });
+fn scan_received(cbor: &[u8]) -> Result<(), ScanError> {
+    let mut scanner = Scanner::new(cbor);
+    // The enclosing message takes one level.
+    scanner.skip_item(MAX_DEPTH - 1)?;
+    scanner.finish()
 }
 
 // These two are not generic, so that the code for `Value` is compiled once.
@@ -514,8 +448,7 @@ fn value_of(payload: &Payload) -> Result<Value, PayloadReadError> {
 }
 
 fn payload_of(value: &Value) -> Result<Payload, PayloadError> {
-    // A value's keys are the same in both forms.
-    Payload::binary(value)
+    Payload::new(value)
 }
 
 /// A nested payload serializes as the value that it contains.

@@ -139,6 +139,21 @@ impl<'a> Scanner<'a> {
         Some(value)
     }
 
+    /// Reads the head of a map of less than 24 entries, if one is next.
+    #[inline]
+    pub(crate) fn take_small_map(&mut self) -> Option<Head> {
+        let [first @ 0xa0..=0xb7, rest @ ..] = self.rest else {
+            return None;
+        };
+        self.rest = rest;
+        let info = first - 0xa0;
+        Some(Head {
+            major: Major::Map,
+            info,
+            argument: info.into(),
+        })
+    }
+
     /// Reads a float of 64 bits, if one is next.
     #[inline]
     pub(crate) fn take_double(&mut self) -> Option<f64> {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut as _, Bytes};
 use ciborium::Value;
 use nacp_proto::{
-    AppId, Body, Decl, Entry, Form, FrameDecoder, FrameHeader, Message, MessageId, MsgId, Payload,
+    AppId, Body, Decl, Entry, FrameDecoder, FrameHeader, Message, MessageId, MsgId, Payload,
     PeerInfo, ReassemblyLimits, Response,
 };
 use proptest::prelude::*;
@@ -182,7 +182,7 @@ proptest! {
             assert!(is_linear(payload, Payload::decode::<u128>), "{name}");
             assert!(is_linear(payload, PeerInfo::from_payload), "{name}");
             assert!(is_linear(payload, |payload| payload.items().count()), "{name}");
-            assert!(is_linear(payload, |payload| Form::Readable.encode(payload)), "{name}");
+            assert!(is_linear(payload, Payload::new), "{name}");
         }
     }
 

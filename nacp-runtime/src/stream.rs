@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner, Written};
-use nacp_proto::Payload;
+use nacp_proto::{Draft, Payload};
 
 use crate::calling::job_handle::Call;
 use crate::clock::now;
@@ -190,6 +190,14 @@ impl StreamWriter {
         self.write_with(|endpoint, owner| endpoint.write_item(owner, item))
     }
 
+    /// Sends a value, without the cost of a payload if it is small.
+    pub(crate) fn write_draft(&mut self, item: Draft) -> Result<(), StreamFailure> {
+        if item.as_cbor().len() >= Items::SHARED {
+            return self.write(&item.into_payload());
+        }
+        self.write_with(|endpoint, owner| endpoint.write_draft(owner, &item))
+    }
+
     /// Sends a byte string, without the cost of a payload.
     ///
     /// # Errors
@@ -283,14 +291,18 @@ impl StreamReader {
         Poll::Ready(next)
     }
 
-    /// Takes the next item if it is a byte string that is at hand. After `None`, use [`poll_next`](Self::poll_next).
+    /// Takes the next item if it is at hand and `take` accepts it. After `None`, use [`poll_next`](Self::poll_next).
     #[inline]
-    pub fn poll_buffered_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+    pub fn poll_buffered<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        take: impl FnOnce(&mut Items) -> Option<T>,
+    ) -> Poll<Option<T>> {
         ready!(self.end.poll_turn(cx));
         Poll::Ready(if self.has_ended || self.is_held() {
             None
         } else {
-            self.items.next_bytes()
+            take(&mut self.items)
         })
     }
 

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nacp_link::{Config, OverflowPolicy};
-use nacp_proto::Form;
 
 use super::Builder;
 
@@ -58,17 +57,6 @@ impl Builder {
     /// and the admittance from the policy. Prefer a builder method where one exists.
     pub fn config(mut self, set: impl FnOnce(Config) -> Config) -> Self {
         self.config = self.config.map(set);
-        self
-    }
-
-    /// Sets the [`Form`] of the arguments, results, progress updates, parts, signals, events and checkpoints that this app
-    /// encodes. Default [`Form::Binary`]. With [`Form::Readable`], types behave as they do with `serde_json`.
-    ///
-    /// Apps decode both forms. The two forms of an argument are different arguments for one
-    /// job key, so change the form only while no such key is unfinished or retained.
-    #[doc(alias("human_readable", "json"))]
-    pub const fn form(mut self, form: Form) -> Self {
-        self.options.form = form;
         self
     }
 

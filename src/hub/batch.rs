@@ -73,7 +73,7 @@ impl Submitter {
         key: Option<&str>,
         argument: &(impl Serialize + ?Sized),
     ) -> Result<Text, RequestError> {
-        self.push_raw(key, cooperate_on_error(self.app.encode(argument)).await?)
+        self.push_raw(key, cooperate_on_error(Payload::new(argument)).await?)
             .await
     }
 

@@ -34,7 +34,7 @@ impl NApp {
         self.call_hub(
             hub,
             wire::ENQUEUE,
-            wire::enqueue(name, key, cooperate_on_error(self.encode(argument)).await?),
+            wire::enqueue(name, key, cooperate_on_error(Payload::new(argument)).await?),
         )
         .await
     }

@@ -21,5 +21,5 @@ parameters!(<I, O> (JobContext, A, Receiver<I>, Sender<O>), Some(Streaming::Inpu
 
 fn ends<I, O>(ctx: &JobContext) -> (Receiver<I>, Sender<O>) {
     let (writer, reader) = ctx.invocation.streams().expect("a job's context has a job");
-    (Receiver::new(reader), Sender::new(writer, ctx.form()))
+    (Receiver::new(reader), Sender::new(writer))
 }

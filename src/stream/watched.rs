@@ -53,12 +53,12 @@ where
 
     fn into_job(self) -> impl JobHandler {
         Typed::new(move |ctx: JobContext, args: A| {
-            let (invocation, form) = (ctx.invocation.clone(), ctx.form());
+            let invocation = ctx.invocation.clone();
             // Boxed, so that an idle watch keeps none of its memory.
             let subscribing = Box::pin(self.0.invoke((ctx, args)));
             async move {
                 let values = subscribing.await.map_err(E::into)?;
-                Ok::<_, HandlerError>(invocation.serve_watch(values, form).await?)
+                Ok::<_, HandlerError>(invocation.serve_watch(values).await?)
             }
         })
     }

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use futures_util::stream;
 use nacp::connection::MemoryTransport;
 use nacp::jobs::Signal;
-use nacp::{Builder, Form, HandlerError, JobContext, NApp};
+use nacp::{HandlerError, JobContext, NApp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -45,19 +45,20 @@ async fn mirror<T: Data>(ctx: JobContext, value: T) -> Result<Vec<T>, HandlerErr
     Ok(values)
 }
 
-async fn pair<T: Data>(configure: fn(Builder) -> Builder) -> (NApp, NApp) {
+async fn pair<T: Data>() -> (NApp, NApp) {
     let net = Net::Memory(MemoryTransport::new());
-    let server = configure(net.server("server"))
+    let server = net
+        .server("server")
         .ability("echo", async |value: T| Ok::<_, HandlerError>(value))
         .job("mirror", mirror::<T>);
     let server = server.start().await.unwrap();
-    let client = configure(net.node("client")).start().await.unwrap();
+    let client = net.node("client").start().await.unwrap();
     client.connect(target(&server)).await.unwrap();
     (server, client)
 }
 
-async fn survives_everywhere<T: Data>(value: T, configure: fn(Builder) -> Builder) -> Outcome {
-    let (_server, client) = pair::<T>(configure).await;
+async fn survives_everywhere<T: Data>(value: T) -> Outcome {
+    let (_server, client) = pair::<T>().await;
     assert_eq!(client.request::<T>("server", "echo", &value).await?, value);
     assert_eq!(client.request_any::<T>("echo", &value).await?, value);
 
@@ -74,7 +75,7 @@ async fn survives_everywhere<T: Data>(value: T, configure: fn(Builder) -> Builde
     job.signal(&value).await?;
     job.signal_all(stream::iter([&value])).await?;
     assert_eq!(job.response::<Vec<T>>().await?, vec![value.clone(); 3]);
-    survives_a_restart(value, configure).await
+    survives_a_restart(value).await
 }
 
 /// Stores its argument as a checkpoint and waits. After a restart, returns the argument and the checkpoint.
@@ -87,13 +88,13 @@ async fn resume<T: Data>(ctx: JobContext, value: T) -> Result<(T, T), HandlerErr
     std::future::pending().await
 }
 
-async fn survives_a_restart<T: Data>(value: T, configure: fn(Builder) -> Builder) -> Outcome {
+async fn survives_a_restart<T: Data>(value: T) -> Outcome {
     let shelf = Shelf::new();
     for is_restarted in [false, true] {
         let net = Net::Memory(MemoryTransport::new());
-        let worker = configure(net.server("worker")).jobs(shelf.clone());
+        let worker = net.server("worker").jobs(shelf.clone());
         let worker = worker.job("resume", resume::<T>).start().await?;
-        let client = configure(net.node("client")).start().await?;
+        let client = net.node("client").start().await?;
         client.connect(target(&worker)).await?;
         let mut job = client.run("worker", "resume", &value).key("a").await?;
         if is_restarted {
@@ -110,25 +111,11 @@ async fn survives_a_restart<T: Data>(value: T, configure: fn(Builder) -> Builder
 }
 
 #[tokio::test]
-async fn a_map_with_address_keys_needs_no_setting() -> Outcome {
-    survives_everywhere(HashMap::from([(IpAddr::V4(V4), 1)]), |app| app).await
+async fn a_map_with_address_keys_arrives_everywhere() -> Outcome {
+    survives_everywhere(HashMap::from([(IpAddr::V4(V4), 1)])).await
 }
 
 #[tokio::test]
-async fn an_address_in_a_tagged_enum_needs_no_setting() -> Outcome {
-    let address = IpAddr::V4(V4);
-    survives_everywhere(Tagged::Host { address }, |app| app).await
-}
-
-#[tokio::test]
-async fn the_readable_form_applies_to_every_value_that_an_app_encodes() -> Outcome {
-    survives_everywhere(Tagged::Host { address: V4 }, |app| app.form(Form::Readable)).await
-}
-
-#[tokio::test]
-async fn the_caller_of_a_type_that_needs_the_setting_is_told_its_name() {
-    let (_server, client) = pair::<Tagged<Ipv4Addr>>(|app| app).await;
-    let request = client.request::<()>("server", "echo", &Tagged::Host { address: V4 });
-    let error = request.await.unwrap_err().to_string();
-    assert!(error.contains("`Builder::form(Form::Readable)`"), "{error}");
+async fn an_address_in_a_tagged_enum_arrives_everywhere() -> Outcome {
+    survives_everywhere(Tagged::Host { address: V4 }).await
 }

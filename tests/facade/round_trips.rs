@@ -1,4 +1,4 @@
-//! What survives serde_json survives a payload: by default where its bytes allow it, and otherwise in the readable form.
+//! What survives serde_json survives a payload, also as 0.2.7 has written it where those bytes allow it.
 //!
 //! This tests `nacp-proto`, whose own tests are optimized. That would make these many generic instances slow to compile.
 
@@ -12,14 +12,18 @@ use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use nacp_proto::{EpochMillis, Form, Payload};
+use nacp_proto::{EpochMillis, Payload};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-const SETTING: &str = "`Builder::form(Form::Readable)`";
+#[path = "../../nacp-proto/tests/codec/values/form.rs"]
+mod form;
+
+use form::Form;
+
 const V4: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
 const IP: IpAddr = IpAddr::V4(V4);
@@ -86,12 +90,12 @@ struct Flat<T> {
     rest: T,
 }
 
-/// What becomes of a value in the default form.
+/// What becomes of a value in the binary form of 0.2.7.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum ByDefault {
+enum IfBinary {
     Survives,
-    /// Inside a tagged, untagged or flattened type, decoding fails and names the setting.
-    NeedsSettingIfBuffered,
+    /// Inside a tagged, untagged or flattened type, decoding fails.
+    FailsIfBuffered,
 }
 
 #[derive(Default)]
@@ -101,20 +105,20 @@ struct Table {
 }
 
 impl Table {
-    fn check<T: Data>(&mut self, value: &T, default: ByDefault) {
+    fn check<T: Data>(&mut self, value: &T, if_binary: IfBinary) {
         let json = serde_json::to_string(value).ok();
         let back = json.and_then(|json| serde_json::from_str::<T>(&json).ok());
         if back.as_ref() != Some(value) {
             return;
         }
         self.checked += 1;
-        for form in [Form::Binary, Form::Readable] {
+        for form in Form::ALL {
             let encoded = form.encode(value).map_err(|error| error.to_string());
             let back = encoded.and_then(|it| it.decode::<T>().map_err(|error| error.to_string()));
-            let is_right = if form == Form::Readable || default == ByDefault::Survives {
+            let is_right = if form != Form::Binary || if_binary == IfBinary::Survives {
                 back.as_ref() == Ok(value)
             } else {
-                back.as_ref().is_err_and(|error| error.contains(SETTING))
+                back.is_err()
             };
             if !is_right {
                 self.failures.push(format!("{form:?} {value:?}: {back:?}"));
@@ -132,12 +136,12 @@ impl Table {
             External::Struct { value: value() },
             Adjacent::Newtype(value()),
         );
-        self.check(&value(), ByDefault::Survives);
-        self.check(&plain, ByDefault::Survives);
+        self.check(&value(), IfBinary::Survives);
+        self.check(&plain, IfBinary::Survives);
     }
 
     /// Checks a value by itself and in every kind of container.
-    fn row<T: Data>(&mut self, value: &T, buffered: ByDefault) {
+    fn row<T: Data>(&mut self, value: &T, buffered: IfBinary) {
         self.unbuffered(value);
         let value = || value.clone();
         let field = || Field { value: value() };
@@ -160,7 +164,7 @@ impl Table {
 /// Makes a table with one row. Each row is a tuple of values, which keeps the number of generic instances small.
 fn survives<T: Data>(value: &T) -> Table {
     let mut table = Table::default();
-    table.row(value, ByDefault::Survives);
+    table.row(value, IfBinary::Survives);
     table
 }
 
@@ -235,35 +239,39 @@ fn every_json_map_key_survives() {
     survives_unbuffered(&scalars);
     survives_unbuffered(&(keyed(u128::MAX), keyed(i128::MIN)));
     let (mut table, rest) = (Table::default(), keyed(IP));
-    table.check(&Flat { id: 1, rest }, ByDefault::Survives);
+    table.check(&Flat { id: 1, rest }, IfBinary::Survives);
     table.assert_passed(1);
 }
 
 #[test]
-fn an_address_that_looks_like_any_array_needs_the_setting_and_the_error_names_it() {
+fn an_address_survives_unless_it_was_written_as_an_array() {
     let mut table = Table::default();
     let row = (V4, V6, SocketAddrV4::new(V4, 80));
-    table.row(&row, ByDefault::NeedsSettingIfBuffered);
+    table.row(&row, IfBinary::FailsIfBuffered);
     table.assert_passed(7);
 }
 
 #[test]
-fn the_readable_form_keeps_what_the_binary_one_cannot_express() {
+fn a_scope_id_an_untagged_address_and_any_date_survive() {
     let scoped: SocketAddr = "[fe80::1%3]:80".parse().unwrap();
-    let value = (scoped, Lenient::Exact(V4), EpochMillis(i64::MAX));
-    assert_eq!(Form::Readable.encode(&value).unwrap().decode(), Ok(value));
-    let error = Payload::new(&EpochMillis(i64::MAX)).unwrap_err();
-    assert!(error.to_string().contains(SETTING), "{error}");
+    let rest = Some(Field { value: V4 });
+    let value = (
+        scoped,
+        Lenient::Exact(V4),
+        Flat { id: 1, rest },
+        EpochMillis(i64::MAX),
+    );
+    assert_eq!(Payload::new(&value).unwrap().decode(), Ok(value));
 }
 
 #[test]
 fn an_address_survives_where_serde_discards_errors() {
     let mut table = Table::default();
     let rest = Some(Field { value: IP });
-    table.check(&Flat { id: 1, rest }, ByDefault::Survives);
+    table.check(&Flat { id: 1, rest }, IfBinary::Survives);
     let socket = Lenient::Exact(SocketAddr::new(IP, 80));
     for value in [socket, Lenient::Other(json!({"V4": 1}))] {
-        table.check(&value, ByDefault::Survives);
+        table.check(&value, IfBinary::Survives);
     }
     table.assert_passed(3);
 }
@@ -276,28 +284,10 @@ fn a_value_that_only_resembles_an_address_is_not_translated() {
 #[test]
 fn raw_json_survives() {
     let raw = RawValue::from_string("[1,  2]".to_owned()).unwrap();
-    for form in [Form::Binary, Form::Readable] {
+    for form in Form::ALL {
         let back: Box<RawValue> = form.encode(&raw).unwrap().decode().unwrap();
         assert_eq!(back.get(), "[1,  2]");
     }
-}
-
-#[test]
-fn a_value_that_has_a_binary_form_keeps_its_bytes() {
-    let hex = |payload: Result<Payload, _>| hex::encode(payload.unwrap().as_cbor());
-    assert_eq!(hex(Payload::new(&IP)), "a16256348418c0000201");
-    assert_eq!(hex(Payload::new(&keyed(7))), "a10701");
-    assert_eq!(
-        hex(Payload::new(&Internal::Struct { value: IP })),
-        "a26474797065665374727563746576616c7565a16256348418c0000201"
-    );
-}
-
-#[test]
-fn a_value_without_a_binary_form_is_encoded_in_the_readable_one() {
-    let payload = Payload::new(&(keyed(IP), keyed(7), V4)).unwrap();
-    let expected = json!([{"192.0.2.1": 1}, {"7": 1}, "192.0.2.1"]);
-    assert_eq!(payload.decode(), Ok(expected));
 }
 
 #[test]
@@ -305,11 +295,11 @@ fn a_dynamic_value_beside_a_buffered_address_is_not_translated() {
     let date = Payload::new(&EpochMillis(7000)).unwrap();
     let lookalike = json!({"V4": [1, 2, 3, 4]});
     let value = (date, lookalike, Internal::Struct { value: IP });
-    assert_eq!(Payload::new(&value).unwrap().decode(), Ok(value));
+    assert_eq!(Form::Binary.encode(&value).unwrap().decode(), Ok(value));
 }
 
 #[test]
-fn only_a_mismatch_that_the_form_can_cause_names_the_setting() {
+fn a_map_that_is_no_address_is_refused() {
     let error = |json: Value| {
         let decoded = Payload::new(&json).unwrap().decode::<Internal<IpAddr>>();
         decoded.unwrap_err().to_string()
@@ -323,11 +313,6 @@ fn only_a_mismatch_that_the_form_can_cause_names_the_setting() {
         json!({"V4": [1, 2, 3, 4], "V6": 1}),
         json!({"V6": [1, 2, 3, 4]}),
     ] {
-        assert_eq!(
-            error(with(value)),
-            "invalid type: map, expected IP address (if the sender uses the same type, set \
-             `Builder::form(Form::Readable)` there: serde reads tagged, untagged and flattened \
-             types in that form)"
-        );
+        assert_eq!(error(with(value)), "invalid type: map, expected IP address");
     }
 }

@@ -420,7 +420,7 @@ impl Called<'_> {
         match response {
             Ok(Some(payload)) => output.human(format_args!(
                 "{:#}",
-                self.result.insert(Json::printed(&payload))
+                self.result.insert(Json::answer(&payload))
             ))?,
             Ok(None) => {
                 self.items = None;

@@ -192,7 +192,7 @@ impl Followed {
             tokio::select! {
                 item = job.next() => match item {
                     Some(item) => self.state.send_modify(|state| {
-                        state.message = Some(value::shown(&item.payload).to_string());
+                        state.message = Some(value::shown_answer(&item.payload).to_string());
                         state.updated = SystemTime::now();
                     }),
                     None => break,

@@ -24,7 +24,7 @@ impl Parts {
             return;
         }
         self.omitted = self.omitted.saturating_add(item.missed.unwrap_or(0));
-        let line = (self.omitted == 0).then(|| format!("{}\n", value::shown(&item.payload)));
+        let line = (self.omitted == 0).then(|| format!("{}\n", value::shown_answer(&item.payload)));
         match line.filter(|line| self.lines.len() + line.len() <= MAX_BYTES) {
             Some(line) => self.lines += &line,
             None => self.omitted = self.omitted.saturating_add(1),
@@ -37,7 +37,7 @@ impl Parts {
         if self.lines.is_empty() && self.omitted == 0 {
             return result;
         }
-        if value::shown(payload).is_null() {
+        if value::shown_answer(payload).is_null() {
             result.content.clear();
             result.is_error = Some(self.omitted > 0);
         }

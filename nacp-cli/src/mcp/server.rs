@@ -161,7 +161,7 @@ async fn follow(
                 let Some(item) = item else { break };
                 parts.add(&item);
                 let Some(token) = token.clone() else { continue };
-                let update = value::shown(&item.payload);
+                let update = value::shown_answer(&item.payload);
                 let (done, total) = progress.advance(&update);
                 let mut params = ProgressNotificationParam::new(token, done);
                 (params.total, params.message) = (total, Some(update.to_string()));

@@ -128,7 +128,7 @@ pub(super) fn named(offers: Vec<(Tool, Offered)>) -> (Vec<Tool>, BTreeMap<String
 
 /// What an app has answered, as a result: text for the assistant, and the value itself for programs.
 pub(super) fn result(payload: &Payload, has_output_schema: bool) -> CallToolResult {
-    let mut value = value::shown(payload);
+    let mut value = value::shown_answer(payload);
     if has_output_schema {
         bytes_to_arrays(&mut value);
     }

@@ -82,14 +82,15 @@ impl<'a> Cursor<'a> {
         Some(())
     }
 
-    /// Returns whether the map whose header has just been read has only text keys.
-    pub(super) fn has_text_keys(&self, mut left: Option<usize>) -> bool {
+    /// Returns whether `is_key` accepts each key of the map whose header has just been read.
+    pub(super) fn has_only_keys(
+        &self,
+        mut left: Option<usize>,
+        is_key: impl Fn(&Self) -> bool,
+    ) -> bool {
         let ahead = self.clone();
         while ahead.has_next(&mut left) {
-            let Some(Header::Text(length)) = ahead.header() else {
-                return false;
-            };
-            if ahead.string(length).and_then(|_| ahead.skip()).is_none() {
+            if !is_key(&ahead.clone()) || ahead.skip().and_then(|()| ahead.skip()).is_none() {
                 return false;
             }
         }

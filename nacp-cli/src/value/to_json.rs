@@ -4,6 +4,7 @@ use std::fmt;
 
 use ciborium_ll::{Header, simple};
 use nacp::Payload;
+use nacp::proto::EpochMillis;
 use num_bigint::BigInt;
 use serde::ser::{Error, SerializeMap, SerializeSeq};
 use serde::{Serialize, Serializer};
@@ -15,30 +16,38 @@ use super::cursor::Cursor;
 
 /// The tag with which JavaScript marks a `Uint8Array`.
 const UINT8_ARRAY: u64 = 64;
+const DATE: u64 = 1;
 
 /// A payload that serializes as the JSON it was made from, with its keys in their order.
 ///
 /// Only for the text serializers of `serde_json`. `{:#}` indents it.
 #[derive(Debug, Clone)]
-pub struct Json(Payload, BigInts);
+pub struct Json(Payload, Style);
 
-/// How integers beyond 64 bits are written.
+/// How the values that JSON has only in part are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum BigInts {
-    /// As `$bigint`, which a [`Value`] or `jq` cannot round.
-    Wrapped,
+enum Style {
     Plain,
+    /// An integer beyond 64 bits is a `$bigint`, which a [`Value`] or `jq` cannot round.
+    Printed,
+    /// So too. Besides, integer and boolean keys are text and a date is its milliseconds, as a method's schema says.
+    Answer,
 }
 
 impl Json {
     /// Returns the form for a worker's command, in which every integer is a number.
     pub fn new(payload: &Payload) -> Self {
-        Self(payload.clone(), BigInts::Plain)
+        Self(payload.clone(), Style::Plain)
     }
 
     /// Returns the form for this program's output, which has `$bigint`.
     pub(crate) fn printed(payload: &Payload) -> Self {
-        Self(payload.clone(), BigInts::Wrapped)
+        Self(payload.clone(), Style::Printed)
+    }
+
+    /// Returns the form for what a call yields.
+    pub(crate) fn answer(payload: &Payload) -> Self {
+        Self(payload.clone(), Style::Answer)
     }
 }
 
@@ -61,18 +70,23 @@ impl fmt::Display for Json {
 
 /// Returns a payload as a tree, for inspection. Unlike [`Json::printed`], it sorts keys.
 pub(crate) fn shown(payload: &Payload) -> Value {
-    tree(payload.as_cbor())
+    tree(payload.as_cbor(), Style::Printed)
+}
+
+/// As [`shown`], in the form of [`Json::answer`].
+pub(crate) fn shown_answer(payload: &Payload) -> Value {
+    tree(payload.as_cbor(), Style::Answer)
 }
 
 /// As [`shown`], for a decoded value.
 pub(crate) fn to_json(value: &ciborium::Value) -> Value {
     let mut cbor = Vec::new();
     ciborium::into_writer(value, &mut cbor).expect("a vector accepts every value");
-    tree(&cbor)
+    tree(&cbor, Style::Printed)
 }
 
-fn tree(cbor: &[u8]) -> Value {
-    serde_json::to_value(Whole(cbor, BigInts::Wrapped)).unwrap_or_else(|_| unreadable(cbor))
+fn tree(cbor: &[u8], style: Style) -> Value {
+    serde_json::to_value(Whole(cbor, style)).unwrap_or_else(|_| unreadable(cbor))
 }
 
 fn unreadable(cbor: &[u8]) -> Value {
@@ -80,7 +94,7 @@ fn unreadable(cbor: &[u8]) -> Value {
 }
 
 /// One well-formed item.
-struct Whole<'a>(&'a [u8], BigInts);
+struct Whole<'a>(&'a [u8], Style);
 
 impl Serialize for Whole<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -88,15 +102,15 @@ impl Serialize for Whole<'_> {
         if !cursor.is_readable() {
             return unreadable(self.0).serialize(serializer);
         }
-        let big_ints = self.1;
-        Next { cursor, big_ints }.serialize(serializer)
+        let style = self.1;
+        Next { cursor, style }.serialize(serializer)
     }
 }
 
 /// Serializes the next item each time.
 struct Next<'a> {
     cursor: Cursor<'a>,
-    big_ints: BigInts,
+    style: Style,
 }
 
 impl Serialize for Next<'_> {
@@ -133,7 +147,17 @@ impl Next<'_> {
         mut left: Option<usize>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        if !self.cursor.has_text_keys(left) {
+        let is_key = |key: &Cursor<'_>| match key.header() {
+            Some(Header::Text(_)) => true,
+            _ if self.style != Style::Answer => false,
+            Some(Header::Positive(_) | Header::Simple(simple::FALSE | simple::TRUE)) => true,
+            Some(Header::Negative(inverse)) => i64::try_from(inverse).is_ok(),
+            Some(Header::Float(float)) => float.is_finite(),
+            Some(Header::Tag(DATE)) => millis(key).is_some(),
+            _ => false,
+        };
+        // `serde_json` quotes such a key.
+        if !self.cursor.has_only_keys(left, is_key) {
             return serializer.collect_map([("$map", Elements(&self.cursor, left, (self, self)))]);
         }
         let mut map = serializer.serialize_map(left)?;
@@ -144,6 +168,14 @@ impl Next<'_> {
     }
 
     fn tagged<S: Serializer>(&self, tag: u64, serializer: S) -> Result<S::Ok, S::Error> {
+        let ahead = self.cursor.clone();
+        if tag == DATE
+            && self.style == Style::Answer
+            && let Some(millis) = millis(&ahead)
+        {
+            self.cursor.advance_to(&ahead);
+            return serializer.serialize_i64(millis);
+        }
         let ahead = self.cursor.clone();
         if let Some(Header::Bytes(length)) = ahead.header() {
             if tag == UINT8_ARRAY {
@@ -163,12 +195,23 @@ impl Next<'_> {
 
     fn integer<S: Serializer>(&self, integer: &BigInt, serializer: S) -> Result<S::Ok, S::Error> {
         let is_wide = i64::try_from(integer).is_err() && u64::try_from(integer).is_err();
-        if is_wide && self.big_ints == BigInts::Wrapped {
+        if is_wide && self.style != Style::Plain {
             return serializer.collect_map([("$bigint", integer.to_string())]);
         }
         let digits = RawValue::from_string(integer.to_string());
         digits.map_err(S::Error::custom)?.serialize(serializer)
     }
+}
+
+/// Reads the seconds behind the tag of a date.
+fn millis(cursor: &Cursor<'_>) -> Option<i64> {
+    let seconds = match cursor.header() {
+        Some(Header::Positive(integer)) => integer as f64,
+        Some(Header::Negative(inverse)) => -1.0 - inverse as f64,
+        Some(Header::Float(float)) => float,
+        _ => return None,
+    };
+    Some(EpochMillis::from_seconds(seconds)?.0)
 }
 
 /// An array that repeats its last field for each element that a container has left.

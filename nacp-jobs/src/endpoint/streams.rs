@@ -85,6 +85,18 @@ impl Endpoint {
         self.streams.write(&self.io, owner, Item::Encoded(item))
     }
 
+    /// As [`write_item`](Self::write_item), for a small item that has no payload yet.
+    #[doc(hidden)]
+    #[inline]
+    pub fn write_draft(
+        &mut self,
+        owner: StreamOwner,
+        item: &nacp_proto::Draft,
+    ) -> Result<Written, StreamFailure> {
+        self.has_stream_work = true;
+        self.streams.write(&self.io, owner, Item::Draft(item))
+    }
+
     /// Appends a byte string without encoding it first.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use nacp_link::{Answer, Tell};
 use nacp_proto::{
-    AppId, AppIdError, Body, Charge, Decl, Form, Headers, Instance, LinkId, MAX_HEADERS, Message,
+    AppId, AppIdError, Body, Charge, Decl, Headers, Instance, LinkId, MAX_HEADERS, Message,
     MessageId, Native, Outcome, Payload, PeerInfo, Register, RequestKind, RequestOptions, Response,
     Text, UnknownFields, Version, headers_len,
 };
@@ -92,7 +92,6 @@ impl Visitor {
         charge: Charge,
         mut headers: Headers,
     ) -> Result<(), Problem> {
-        headers.extend(Form::Readable.to_headers());
         UnknownFields::Refuse.set_in(&mut headers);
         let (mut kind, mut key) = (RequestKind::Event, None);
         let (target, payload, goal) = match action {

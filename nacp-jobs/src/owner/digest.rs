@@ -1,14 +1,18 @@
 //! A digest under which equal values are equal, however they are encoded (specification, 15.3.3).
 //!
-//! Digests are stored with outcomes, so the canonical form is part of the record format.
+//! Digests are stored with outcomes and batches derive keys from them, so both canonical forms are part of the record format.
 
 use ciborium_ll::{Decoder, Header, simple, tag};
-use nacp_proto::Payload;
+use nacp_proto::{EpochMillis, Payload};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use uuid::Uuid;
 
 /// The tag with which JavaScript encoders mark a `Uint8Array`.
 const UINT8_ARRAY: u64 = 64;
+
+const NULL: u8 = 0xf6;
+const UNDEFINED: u8 = 0xf7;
 
 /// SHA-256 of the canonical form of an argument.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,10 +20,27 @@ pub(crate) struct Digest([u8; 32]);
 
 impl Digest {
     pub(crate) fn of(payload: &Payload) -> Self {
+        Self::with(payload.as_cbor(), Equality::Exact)
+    }
+
+    /// Returns a digest that is also the same in whichever language the argument was written. It is the [exact](Self::of) one of some
+    /// such argument, so a record can hold either.
+    pub(crate) fn of_any_language(payload: &Payload) -> Self {
+        // JavaScript sends no argument as an empty map.
+        let is_nothing = matches!(payload.as_cbor(), [NULL | UNDEFINED]);
+        let cbor = if is_nothing {
+            &[0xa0]
+        } else {
+            payload.as_cbor()
+        };
+        Self::with(cbor, Equality::AnyLanguage)
+    }
+
+    fn with(cbor: &[u8], equality: Equality) -> Self {
         let mut hash = Sha256::new();
         // A payload is well-formed and at most 128 levels deep, which bounds the recursion.
-        if Input(payload.as_cbor()).item(&mut hash).is_none() {
-            hash = Sha256::new_with_prefix(b"?").chain_update(payload.as_cbor());
+        if Input(cbor, equality).item(&mut hash).is_none() {
+            hash = Sha256::new_with_prefix(b"?").chain_update(cbor);
         }
         Self(hash.finalize().into())
     }
@@ -30,7 +51,14 @@ impl Digest {
     }
 }
 
-struct Input<'a>(&'a [u8]);
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Equality {
+    Exact,
+    AnyLanguage,
+}
+
+#[derive(Clone, Copy)]
+struct Input<'a>(&'a [u8], Equality);
 
 impl<'a> Input<'a> {
     fn header(&mut self) -> Option<Header> {
@@ -65,6 +93,11 @@ impl<'a> Input<'a> {
     }
 
     fn item(&mut self, hash: &mut Sha256) -> Option<()> {
+        let mut ahead = *self;
+        if self.1 == Equality::AnyLanguage && ahead.respelled_item(hash).is_some() {
+            *self = ahead;
+            return Some(());
+        }
         match self.header()? {
             Header::Positive(n) => integer(hash, false, &n.to_be_bytes()),
             Header::Negative(n) => integer(hash, true, &n.to_be_bytes()),
@@ -101,7 +134,13 @@ impl<'a> Input<'a> {
         // The last of two equal keys wins, as it does when the map is decoded.
         let mut entries = std::collections::BTreeMap::new();
         while self.has_next(&mut left) {
-            entries.insert(self.digest()?, self.digest()?);
+            let key = self.quoted_key().or_else(|| self.digest())?;
+            let is_absent =
+                self.1 == Equality::AnyLanguage && matches!(self.0, [NULL | UNDEFINED, ..]);
+            entries.insert(key, self.digest()?);
+            if is_absent {
+                entries.remove(&key);
+            }
         }
         field(hash, b'{', &(entries.len() as u64).to_be_bytes());
         for (key, value) in entries {
@@ -109,6 +148,83 @@ impl<'a> Input<'a> {
             hash.update(value);
         }
         Some(())
+    }
+
+    /// Hashes an item that another language spells differently. For any other it hashes nothing, and returns `None`.
+    fn respelled_item(&mut self, hash: &mut Sha256) -> Option<()> {
+        match *self.0.first()? {
+            // Rust has sent a UUID as its bytes.
+            0x78 => {
+                let text = self.0.split_off(..38)?.strip_prefix(&[0x78, 36])?;
+                let is_canonical = !text.iter().any(u8::is_ascii_uppercase);
+                let uuid = Uuid::try_parse_ascii(text).ok().filter(|_| is_canonical)?;
+                field(hash, b'b', uuid.as_bytes());
+            }
+            // JSON has bytes as an array.
+            0x80..0xa0 => field(hash, b'b', &self.byte_array()?),
+            0xc1 => {
+                self.header()?;
+                float(hash, self.millis()? as f64);
+            }
+            // An `f32` has more digits than the number that JSON or JavaScript has for it.
+            0xf9..=0xfb => {
+                let exact = self.number().filter(|it| it.fract() != 0.0)?;
+                let single = Some(exact as f32).filter(|it| f64::from(*it) == exact)?;
+                float(hash, single.to_string().parse().ok()?);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn byte_array(&mut self) -> Option<Vec<u8>> {
+        let Header::Array(mut left) = self.header()? else {
+            return None;
+        };
+        let mut bytes = Vec::new();
+        while self.has_next(&mut left) {
+            let number = self.number()?;
+            bytes.push(Some(number as u8).filter(|it| f64::from(*it) == number)?);
+        }
+        Some(bytes)
+    }
+
+    /// Reads what follows the tag of a date.
+    fn millis(&mut self) -> Option<i64> {
+        Some(EpochMillis::from_seconds(self.number()?)?.0)
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other item is a number")]
+    fn number(&mut self) -> Option<f64> {
+        match self.header()? {
+            Header::Positive(n) => Some(n as f64),
+            Header::Negative(n) => Some(-1.0 - n as f64),
+            Header::Float(x) => Some(x),
+            _ => None,
+        }
+    }
+
+    /// Consumes a key that JSON has as text, and returns the digest of that.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "other keys stay as they are"
+    )]
+    fn quoted_key(&mut self) -> Option<[u8; 32]> {
+        let mut ahead = Some(*self).filter(|it| it.1 == Equality::AnyLanguage)?;
+        let text = match ahead.header()? {
+            Header::Positive(n) => n.to_string(),
+            Header::Negative(n) => (-1 - i128::from(n)).to_string(),
+            Header::Float(x) => x.to_string(),
+            Header::Simple(value @ (simple::FALSE | simple::TRUE)) => {
+                (value == simple::TRUE).to_string()
+            }
+            Header::Tag(1) => ahead.millis()?.to_string(),
+            _ => return None,
+        };
+        *self = ahead;
+        let mut hash = Sha256::new();
+        field(&mut hash, b't', text.as_bytes());
+        Some(hash.finalize().into())
     }
 
     fn digest(&mut self) -> Option<[u8; 32]> {
@@ -182,6 +298,43 @@ mod tests {
         for (n, a) in all.clone() {
             for (m, b) in all.clone() {
                 assert_eq!(of(a) == of(b), n == m, "{a} and {b}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_argument_has_one_digest_in_every_language() {
+        let uuid = "00000000-0000-0000-0000-0000000000ab";
+        let [lower, upper] =
+            [uuid, &uuid.to_uppercase()].map(|it| format!("7824{}", hex::encode(it)));
+        // The first of each is the one whose exact digest they share.
+        let values: &[&[&str]] = &[
+            &["a0", "f6", "f7", "a16161f6", "a16161f7", "a26161016161f6"],
+            &["a16161a0", "a16161a16162f6"],
+            &["81f6"],
+            &["40", "80"],
+            &[
+                "a1613102",
+                "a10102",
+                "a1f93c0002",
+                "a1c1fb3f50624dd2f1a9fc02",
+            ],
+            &["a1622d3102", "a12002"],
+            &["a1647472756502", "a1f502"],
+            &["1903e8", "c101", "c1f93c00"],
+            &["01"],
+            &["6131"],
+            &["420102", "820102", "9f01f94000ff"],
+            &["8201190100"],
+            &["820120"],
+            &["fb3fb999999999999a", "fa3dcccccd"],
+            &["50000000000000000000000000000000ab", &lower],
+            &[&upper],
+        ];
+        for same in values {
+            for cbor in *same {
+                let payload = Payload::from_received(hex::decode(cbor).unwrap()).unwrap();
+                assert_eq!(Digest::of_any_language(&payload), of(same[0]), "{cbor}");
             }
         }
     }

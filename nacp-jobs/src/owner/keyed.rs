@@ -93,7 +93,7 @@ impl Keyed {
             key: access::scoped(io, &request.from, name, key),
             mode,
             submission,
-            digest: argument.as_ref().map(Digest::of),
+            digest: argument.as_ref().map(Digest::of_any_language),
             argument: argument.unwrap_or_default(),
             options: JobOptions::default(),
         })
@@ -112,15 +112,16 @@ impl Keyed {
             submission: submit
                 .id
                 .map_or_else(|| (request.id.clone(), 0), |id| (id, submit.retry)),
-            digest: Some(Digest::of(&argument)),
+            digest: Some(Digest::of_any_language(&argument)),
             argument,
             options: submit.options,
         })
     }
 
+    /// Records up to 0.2.7 hold the exact digest.
     pub(crate) fn differs_from(&self, digest: Option<Digest>) -> bool {
         self.digest
             .zip(digest)
-            .is_some_and(|(ours, theirs)| ours != theirs)
+            .is_some_and(|(ours, theirs)| ours != theirs && Digest::of(&self.argument) != theirs)
     }
 }

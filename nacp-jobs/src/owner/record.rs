@@ -271,7 +271,7 @@ impl Fields {
                 format: FORMAT,
                 verdict: Verdict::Succeeded,
                 why: None,
-                digest: Some(Digest::of(&self.required(Field::Argument)?)),
+                digest: Some(Digest::of_any_language(&self.required(Field::Argument)?)),
                 from: None,
                 submission: None,
                 until: decode(&until)?,

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes};
-use nacp_proto::Payload;
+use nacp_proto::{Draft, Payload};
+use serde::de::DeserializeOwned;
 
 use super::api::{StreamFailure, Violation};
 
@@ -18,10 +19,35 @@ const JOINED: usize = 16 << 10;
 pub struct Items(Bytes);
 
 impl Items {
+    /// An item of this many bytes is queued without a copy.
+    #[doc(hidden)]
+    pub const SHARED: usize = 8 << 10;
+
+    /// Takes the next item if it is a `T`, and neither a byte string nor tagged. That is faster than decoding its payload.
+    #[inline]
+    pub fn next_value<T: DeserializeOwned>(&mut self) -> Option<T> {
+        let item = self.peek()?;
+        if matches!(item, [0x40..0x60 | 0xc0..0xe0, ..]) {
+            return None;
+        }
+        let (value, len) = (Payload::try_decode(item)?, PREFIX + item.len());
+        self.0.advance(len);
+        if self.0.is_empty() {
+            // This frees the buffer.
+            self.0 = Bytes::new();
+        }
+        Some(value)
+    }
+
+    #[inline]
+    fn peek(&self) -> Option<&[u8]> {
+        self.0.get(PREFIX..PREFIX + item_len(&self.0)? as usize)
+    }
+
     /// Takes the next item if it is a plain byte string, and returns its contents. That is faster than decoding it.
     #[inline]
     pub fn next_bytes(&mut self) -> Option<Bytes> {
-        let item = self.0.get(PREFIX..PREFIX + item_len(&self.0)? as usize)?;
+        let item = self.peek()?;
         let (head, len) = match *item {
             [head @ 0x40..=0x57, ..] => (1, usize::from(head - 0x40)),
             [0x58, a, ..] => (2, a.into()),
@@ -73,6 +99,8 @@ impl Iterator for Items {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Item<'a> {
     Encoded(&'a Payload),
+    /// It is always copied.
+    Draft(&'a Draft),
     /// The contents of a byte string.
     Bytes(&'a Bytes),
 }
@@ -83,6 +111,7 @@ impl Item<'_> {
     pub(super) fn len(self) -> usize {
         match self {
             Self::Encoded(payload) => payload.len(),
+            Self::Draft(draft) => draft.as_cbor().len(),
             Self::Bytes(bytes) => byte_string_head(bytes.len()).1 + bytes.len(),
         }
     }
@@ -90,6 +119,7 @@ impl Item<'_> {
     pub(super) fn to_payload(self) -> Payload {
         match self {
             Self::Encoded(payload) => payload.clone(),
+            Self::Draft(draft) => draft.to_payload(),
             Self::Bytes(bytes) => Payload::byte_string(bytes.clone()),
         }
     }
@@ -212,6 +242,7 @@ pub(super) fn join(buffer: &mut Vec<u8>, data: &[u8]) -> bool {
     fits
 }
 
+#[inline]
 fn item_len(bytes: &[u8]) -> Option<u64> {
     Some(u32::from_be_bytes(*bytes.first_chunk()?).into())
 }

@@ -4,11 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::items::{Item, PREFIX, byte_string_head};
+use super::items::{Item, Items, PREFIX, byte_string_head};
 use super::segment::End;
-
-/// An item of this size is queued without a copy.
-const SHARED: usize = 8 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Sender {
@@ -58,19 +55,20 @@ impl Sender {
         let len = item.len();
         self.last_item = PREFIX as u64 + len as u64;
         self.written += self.last_item;
-        if len < SHARED {
+        if len < Items::SHARED {
             self.tail.reserve(PREFIX + len);
         }
         self.tail.extend_from_slice(&(len as u32).to_be_bytes());
         match item {
-            Item::Encoded(payload) if len < SHARED => {
+            Item::Encoded(payload) if len < Items::SHARED => {
                 self.tail.extend_from_slice(payload.as_cbor())
             }
             Item::Encoded(payload) => self.share(payload.clone().into_bytes()),
+            Item::Draft(draft) => self.tail.extend_from_slice(draft.as_cbor()),
             Item::Bytes(bytes) => {
                 let (head, head_len) = byte_string_head(bytes.len());
                 self.tail.extend_from_slice(&head[..head_len]);
-                if len < SHARED {
+                if len < Items::SHARED {
                     self.tail.extend_from_slice(bytes)
                 } else {
                     self.share(bytes.clone())

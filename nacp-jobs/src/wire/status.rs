@@ -99,5 +99,5 @@ pub struct Health {
 
 /// Returns whether a progress update may appear in a list: it has at most 1 KiB, and cannot make encoding the list fail.
 pub(crate) fn is_listable(update: &Payload) -> bool {
-    update.len() <= 1024 && Payload::binary(&[[[update]]]).is_ok()
+    update.len() <= 1024 && Payload::new(&[[[update]]]).is_ok()
 }

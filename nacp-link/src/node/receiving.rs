@@ -371,7 +371,7 @@ impl Node {
 
     fn answer_heartbeat(&mut self, peer: PeerId, message: &Message) {
         if let Some(peer) = self.peers.get_mut(peer) {
-            let yes = Payload::binary(&true).unwrap_or_default();
+            let yes = Payload::new(&true).unwrap_or_default();
             let response = Response {
                 kind: Some(RequestKind::Ability),
                 ..Response::ok(message.id.clone(), yes)

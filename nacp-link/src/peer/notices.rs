@@ -47,7 +47,7 @@ impl Peer {
             parent_id: id.clone(),
             target_sub_name: Text::from_static(SENDER),
             hit_sub_name: Text::from_static(SENDER),
-            payload: Payload::binary(&notice).unwrap_or_default(),
+            payload: Payload::new(&notice).unwrap_or_default(),
             seq: None,
             joined: None,
         };

@@ -1,7 +1,10 @@
 use ciborium::tag::Required;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use super::SETTING;
+use super::read;
+
+/// The name of the newtype by which the payload's serializer recognises a date.
+pub(super) const NAME: &str = "$nacp::EpochMillis";
 
 /// A Unix timestamp in milliseconds, which corresponds to a JavaScript `Date`.
 ///
@@ -16,22 +19,26 @@ use super::SETTING;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// Serializing fails beyond ±4.3 × 10^15 ms (about 139 000 years), where a float of seconds loses
-/// millisecond precision. Deserializing fails without tag 1, for an invalid `Date`, and if the
-/// value overflows an `i64`.
+/// Beyond ±4.3 × 10^15 ms (about 139 000 years) a float of seconds can lose a millisecond. A payload then has the plain number, and
+/// other binary formats fail. Deserializing fails for an invalid `Date`, and if the value overflows an `i64`.
 #[doc(alias("Date", "timestamp"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(clippy::exhaustive_structs, reason = "a number with a unit")]
 pub struct EpochMillis(pub i64);
 
 impl EpochMillis {
-    /// The float that holds the same moment in seconds, if it holds it.
-    fn seconds(self) -> Option<f64> {
+    /// Returns the content of the tag, if that can hold this moment.
+    pub(super) fn seconds(self) -> Option<impl Serialize + use<>> {
+        // The reference reads an integer of 64 bits as a BigInt, of which it makes no Date.
+        if self.0 % 1000 == 0 && u32::try_from(self.0 / 1000).is_ok() {
+            return Some(Seconds::Whole(self.0 / 1000));
+        }
         let seconds = self.0 as f64 / 1000.0;
-        (Self::from_seconds(seconds)? == self).then_some(seconds)
+        (Self::from_seconds(seconds)? == self).then_some(Seconds::Float(seconds))
     }
 
-    fn from_seconds(seconds: f64) -> Option<Self> {
+    /// Rounds to the nearest millisecond. Returns `None` for NaN, and if that overflows.
+    pub fn from_seconds(seconds: f64) -> Option<Self> {
         const TWO_TO_63: f64 = 9_223_372_036_854_775_808.0;
         let millis = (seconds * 1000.0).round();
         (-TWO_TO_63..TWO_TO_63)
@@ -43,19 +50,11 @@ impl EpochMillis {
 impl Serialize for EpochMillis {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            return self.0.serialize(serializer);
-        }
-        // The reference reads an integer of 64 bits as a BigInt, of which it makes no Date.
-        if self.0 % 1000 == 0
-            && let Ok(seconds) = u32::try_from(self.0 / 1000)
-        {
-            return Required::<_, 1>(seconds).serialize(serializer);
+            return serializer.serialize_newtype_struct(NAME, &self.0);
         }
         match self.seconds() {
             Some(seconds) => Required::<_, 1>(seconds).serialize(serializer),
-            None => Err(ser::Error::custom(format_args!(
-                "the date is too far from 1970 for the binary form: set {SETTING}"
-            ))),
+            None => Err(ser::Error::custom("the date is too far from 1970")),
         }
     }
 }
@@ -63,7 +62,9 @@ impl Serialize for EpochMillis {
 impl<'de> Deserialize<'de> for EpochMillis {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            return i64::deserialize(deserializer).map(Self);
+            let millis = i64::deserialize(deserializer)?;
+            read::count_millis();
+            return Ok(Self(millis));
         }
         let Required(seconds) = Required::<Seconds, 1>::deserialize(deserializer)?;
         let millis = match seconds {
@@ -74,7 +75,7 @@ impl<'de> Deserialize<'de> for EpochMillis {
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Seconds {
     Whole(i64),

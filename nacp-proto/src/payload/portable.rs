@@ -1,39 +1,17 @@
-//! Checks that every implementation can decode an outgoing payload.
+//! Checks that every implementation can decode a payload that was encoded elsewhere.
 
-use super::{PayloadError, wide_integer};
+use super::PayloadError;
 use crate::scan::{Head, Major, ScanError, Scanner};
 
 /// Deepest nesting of a payload that we make: wherever it goes, also into a register's `auth`, the
 /// message around it stays within the limit.
 pub(super) const MAX_DEPTH: usize = crate::scan::MAX_DEPTH - 2;
 
-/// An array with this many small numbers is assumed to be bytes that lack `serde_bytes`.
-pub(super) const MANY_NUMBERS: u64 = 64 << 10;
-
-/// What is not yet as we send it in an item that the reference implementation can read.
-#[derive(Debug)]
-pub(super) struct Form {
-    /// Whether all lengths are given in front.
-    pub(super) is_definite: bool,
-    /// Where the integers lie that go out as floats.
-    pub(super) wide_integers: Vec<usize>,
-    /// Whether a long list of bytes was written number by number.
-    pub(super) has_bytes_as_numbers: bool,
-}
-
 /// Checks that `cbor` is one item which the reference implementation can read.
-pub(super) fn check(cbor: &[u8]) -> Result<Form, PayloadError> {
-    let mut walk = Walk {
-        scanner: Scanner::new(cbor),
-        form: Form {
-            is_definite: true,
-            wide_integers: Vec::new(),
-            has_bytes_as_numbers: false,
-        },
-    };
-    walk.item(MAX_DEPTH, Place::Value)?;
-    walk.scanner.finish()?;
-    Ok(walk.form)
+pub(super) fn check(cbor: &[u8]) -> Result<(), PayloadError> {
+    let mut scanner = Scanner::new(cbor);
+    item(&mut scanner, MAX_DEPTH, Place::Value)?;
+    Ok(scanner.finish()?)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,74 +20,45 @@ enum Place {
     Key,
 }
 
-struct Walk<'a> {
-    scanner: Scanner<'a>,
-    form: Form,
+fn item(scanner: &mut Scanner<'_>, depth: usize, place: Place) -> Result<(), PayloadError> {
+    let at = scanner.at();
+    let head = scanner.head()?;
+    check_head(head, at, place)?;
+    let inner = depth.checked_sub(1).ok_or(ScanError::TooDeep { at });
+    match head.major {
+        Major::Unsigned | Major::Negative | Major::Simple => Ok(()),
+        Major::Bytes | Major::Text => Ok(scanner.take(head.argument).map(drop)?),
+        Major::Tag => item(scanner, inner?, place),
+        Major::Array | Major::Map if head.is_indefinite() => indefinite(scanner, head, inner?),
+        Major::Array | Major::Map => definite(scanner, head, inner?),
+    }
 }
 
-impl Walk<'_> {
-    fn item(&mut self, depth: usize, place: Place) -> Result<(), PayloadError> {
-        let at = self.scanner.at();
-        let head = self.scanner.head()?;
-        check_head(head, at, place)?;
-        match head.major {
-            Major::Unsigned | Major::Negative => {
-                if wide_integer::becomes_float(head) {
-                    self.form.wide_integers.push(at);
-                }
-                Ok(())
-            }
-            Major::Simple => Ok(()),
-            Major::Bytes | Major::Text => Ok(self.scanner.take(head.argument).map(drop)?),
-            Major::Array | Major::Map | Major::Tag => {
-                let depth = depth.checked_sub(1).ok_or(ScanError::TooDeep { at })?;
-                self.inner(head, depth, place)
-            }
-        }
+/// Walks the contents of an array or a map.
+fn definite(scanner: &mut Scanner<'_>, head: Head, depth: usize) -> Result<(), PayloadError> {
+    let items = head.items();
+    let mut left = scanner.skip_leaves(items);
+    while left > 0 {
+        let is_key = head.is(Major::Map) && (items - left).is_multiple_of(2);
+        item(
+            scanner,
+            depth,
+            if is_key { Place::Key } else { Place::Value },
+        )?;
+        left = scanner.skip_leaves(left - 1);
     }
+    Ok(())
+}
 
-    fn inner(&mut self, head: Head, depth: usize, place: Place) -> Result<(), PayloadError> {
-        if head.is(Major::Tag) {
-            return self.item(depth, place);
+/// As [`definite`], up to a break.
+fn indefinite(scanner: &mut Scanner<'_>, head: Head, depth: usize) -> Result<(), PayloadError> {
+    while scanner.more(head, 0)? {
+        if head.is(Major::Map) {
+            item(scanner, depth, Place::Key)?;
         }
-        let begin = self.scanner.at();
-        let done = if head.is_indefinite() {
-            self.indefinite(head, depth)?
-        } else {
-            self.definite(head, depth)?
-        };
-        // The number of a byte takes one or two.
-        let is_bytes = head.is(Major::Array) && (self.scanner.at() - begin) as u64 <= 2 * done;
-        self.form.has_bytes_as_numbers |= is_bytes && done >= MANY_NUMBERS;
-        Ok(())
+        item(scanner, depth, Place::Value)?;
     }
-
-    /// Walks the contents of an array or a map, and returns its length.
-    #[inline]
-    fn definite(&mut self, head: Head, depth: usize) -> Result<u64, PayloadError> {
-        let items = head.items();
-        let mut left = self.scanner.skip_leaves(items);
-        while left > 0 {
-            let is_key = head.is(Major::Map) && (items - left).is_multiple_of(2);
-            self.item(depth, if is_key { Place::Key } else { Place::Value })?;
-            left = self.scanner.skip_leaves(left - 1);
-        }
-        Ok(head.argument)
-    }
-
-    /// As [`definite`](Self::definite), up to a break.
-    fn indefinite(&mut self, head: Head, depth: usize) -> Result<u64, PayloadError> {
-        self.form.is_definite = false;
-        let mut done = 0;
-        while self.scanner.more(head, done)? {
-            if head.is(Major::Map) {
-                self.item(depth, Place::Key)?;
-            }
-            self.item(depth, Place::Value)?;
-            done += 1;
-        }
-        Ok(done)
-    }
+    Ok(())
 }
 
 fn check_head(head: Head, at: usize, place: Place) -> Result<(), PayloadError> {

@@ -4,6 +4,7 @@ mod access;
 mod adaptations;
 mod buffered;
 mod coercion;
+mod counts;
 mod date_errors;
 mod error;
 mod iso_date;
@@ -28,12 +29,15 @@ use serde::de::{self, DeserializeOwned, Visitor};
 use super::{UINT8_ARRAY, wide_integer};
 use crate::scan::{Head, Major, Scanner};
 
+pub(super) use counts::count_millis;
 pub use error::PayloadReadError;
+pub(super) use items::{scalar_as_text, untagged_head};
 pub(super) use passes::Method;
 
 use access::{Entries, Fields};
 use adaptations::Adaptations;
-use error::{Refused, unexpected};
+use counts::Counts;
+use error::unexpected;
 use number::Number;
 use passes::{Failure, Target};
 use path::Position;
@@ -50,29 +54,31 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 /// Reads one item that was scanned before, so that its depth is bounded.
 #[inline]
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T> {
-    let before = error::refused();
-    let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
-    match binary.read_all(method) {
-        Ok(value) if error::refused() == before => Ok(value),
-        first => read_again(cbor, method, before, first, &binary),
+    let before = Counts::now();
+    let mut reader = Reader::new(Scanner::new(cbor), Pass::Readable);
+    match reader.read_all(method) {
+        Ok(value) if Counts::now().errors == before.errors => Ok(value),
+        first => read_again(cbor, method, before, first, &reader),
     }
 }
 
-/// Reads one item in the binary pass alone.
+/// Reads one item in the first pass alone, with every date as its milliseconds.
 pub(super) fn read_once<'de, S: de::DeserializeSeed<'de>>(
     cbor: &'de [u8],
     seed: S,
 ) -> Result<S::Value> {
-    seed.deserialize(&mut Reader::new(Scanner::new(cbor), Pass::Binary))
+    let mut reader = Reader::new(Scanner::new(cbor), Pass::Readable);
+    reader.untags_dates = true;
+    seed.deserialize(&mut reader)
 }
 
-/// Runs the passes that follow the binary one. This is all of them that is compiled for each type.
+/// Runs the passes that follow the first. This is all of them that is compiled for each type.
 fn read_again<T: DeserializeOwned>(
     cbor: &[u8],
     method: Method,
-    before: Refused,
+    before: Counts,
     first: Result<T>,
-    binary: &Reader<'_>,
+    reader: &Reader<'_>,
 ) -> Result<T> {
     let mut values = Values {
         latest: None,
@@ -81,38 +87,45 @@ fn read_again<T: DeserializeOwned>(
     };
     match first {
         Ok(value) => {
-            values.kept = Some(value);
-            passes::verify(cbor, before, &mut values);
+            values.kept = Some((value, Counts::since(before)));
+            passes::verify(cbor, &mut values);
         }
-        Err(error) => passes::recover(cbor, method, Failure::new(error, binary), &mut values)?,
+        Err(error) => passes::recover(cbor, method, Failure::new(error, reader), &mut values)?,
     }
     // A recovery that succeeds has kept a value.
-    values.kept.ok_or(PayloadReadError::TooWide)
+    let (value, _) = values.kept.ok_or(PayloadReadError::TooWide)?;
+    Ok(value)
 }
 
 struct Values<T> {
-    latest: Option<T>,
-    kept: Option<T>,
+    latest: Option<(T, Counts)>,
+    kept: Option<(T, Counts)>,
     method: Method,
 }
 
 impl<T: DeserializeOwned> Target for Values<T> {
     fn read(&mut self, reader: &mut Reader<'_>) -> Result<()> {
-        self.latest = Some(reader.read_all(self.method)?);
+        let before = Counts::now();
+        self.latest = Some((reader.read_all(self.method)?, Counts::since(before)));
         Ok(())
     }
 
     fn keep(&mut self) {
         self.kept = self.latest.take();
     }
+
+    fn counts(&self) -> [Counts; 2] {
+        [&self.kept, &self.latest].map(|it| it.as_ref().map(|it| it.1).unwrap_or_default())
+    }
 }
 
 /// The ways to read a payload, in the order in which they are tried.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pass {
-    Binary,
     /// Types are asked for serde's human-readable form.
     Readable,
+    /// They are asked for the binary form, which 0.2 has sent and stored.
+    Binary,
     /// The binary form, with translations for [serde's buffer](buffered).
     Translating,
 }
@@ -124,10 +137,12 @@ struct Reader<'de> {
     has_buffered: bool,
     /// Whether a visitor that asks for any value may get a translation.
     translates: bool,
+    /// Whether every such visitor gets a date as its milliseconds, and not only serde's buffer.
+    untags_dates: bool,
     /// The offset of the latest map key, or 0, where none can be.
     key_at: usize,
-    /// The field of a struct that has the position of the latest key.
-    likely_field: &'static str,
+    /// Whether that key belongs to a struct without flattened fields.
+    is_in_struct: bool,
     /// Whether a struct may not ignore a field that it does not list.
     is_strict: bool,
     /// Whether the entries of maps whose value is `undefined` are left out.
@@ -147,8 +162,9 @@ impl<'de> Reader<'de> {
             pass,
             has_buffered: false,
             translates: matches!(pass, Pass::Translating),
+            untags_dates: false,
             key_at: 0,
-            likely_field: "",
+            is_in_struct: false,
             is_strict: false,
             skips_undefined: false,
             struct_key: None,
@@ -194,6 +210,7 @@ impl<'de> Reader<'de> {
         }
     }
 
+    #[inline]
     fn seq<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         let mut items = Entries::new(self, head);
         let value = visitor.visit_seq(&mut items);
@@ -201,6 +218,7 @@ impl<'de> Reader<'de> {
         value
     }
 
+    #[inline]
     fn map<V: Visitor<'de>>(
         &mut self,
         head: Head,
@@ -246,6 +264,13 @@ fn is_primitive(visitor: &str) -> bool {
     visitor.starts_with("serde") && visitor.ends_with("::PrimitiveVisitor")
 }
 
+/// As [`is_primitive`], for the visitor that serde derives for the names of fields.
+#[inline]
+fn is_derived_field(visitor: &str) -> bool {
+    visitor.ends_with("::__FieldVisitor")
+}
+
+#[inline]
 fn visit_text<'de, V: Visitor<'de>>(text: Cow<'de, str>, visitor: V) -> Result<V::Value> {
     match text {
         Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
@@ -310,6 +335,11 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         {
             return translation.visit(visitor);
         }
+        if self.is_at_date()
+            && let Some(millis) = self.buffered_date(&visitor)
+        {
+            return millis.visit(visitor);
+        }
         let head = self.scanner.head()?;
         if head.is(Major::Tag) {
             self.any_tagged(head.argument, visitor)
@@ -327,6 +357,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         self.deserialize_str(visitor)
     }
 
+    #[inline]
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let text = match self.short_text() {
             Some(text) => Cow::Borrowed(text?),
@@ -335,6 +366,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         visit_text(text, visitor)
     }
 
+    #[inline]
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         self.deserialize_str(visitor)
     }
@@ -356,8 +388,9 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         self.deserialize_bytes(visitor)
     }
 
+    #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if self.take_nothing()? {
+        if self.take_nothing() {
             visitor.visit_none()
         } else {
             visitor.visit_some(self)
@@ -413,6 +446,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         self.map(head, None, visitor)
     }
 
+    #[inline]
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
@@ -443,10 +477,15 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
 
     #[inline]
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.take_likely_field() {
-            Some(name) => visitor.visit_borrowed_str(name),
-            None => self.identifier(visitor),
+        // A derived visitor only compares the name with its fields, so validating it as UTF-8 would be wasted.
+        if is_derived_field(type_name::<V>())
+            && self.is_in_struct
+            && self.key_at == self.scanner.at()
+            && let Some(name) = self.scanner.take_short_text()
+        {
+            return visitor.visit_bytes(name);
         }
+        self.identifier(visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -455,6 +494,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         visitor.visit_unit()
     }
 
+    #[inline]
     fn is_human_readable(&self) -> bool {
         if self.pass == Pass::Binary {
             return false;
@@ -463,10 +503,9 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
             let mut ahead = self.scanner.clone();
             known
                 .form_asked_at
-                .set(items::untagged_head(&mut ahead).map(|_| ahead.at()));
+                .set(untagged_head(&mut ahead).map(|_| ahead.at()));
         }
         // JSON has no tags or byte strings. Reading a tagged date as a plain number would take its seconds for milliseconds.
-        let is_json = |head: Head| !head.is(Major::Tag) && !head.is(Major::Bytes);
-        self.pass == Pass::Readable && self.peek().is_ok_and(is_json)
+        self.pass == Pass::Readable && !matches!(self.scanner.rest(), [0x40..0x60 | 0xc0..0xe0, ..])
     }
 }

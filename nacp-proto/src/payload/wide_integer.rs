@@ -1,7 +1,8 @@
 //! Encodes integers wider than 32 bits as floats, so that JavaScript reads numbers rather than
 //! `BigInt`s.
 
-use crate::scan::{DOUBLE, Head, Major};
+use crate::scan::Head;
+use crate::write;
 
 /// JavaScript's `Number.MAX_SAFE_INTEGER`.
 pub(super) const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
@@ -9,29 +10,18 @@ pub(super) const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 /// `info` of an argument of 64 bits.
 const WIDE: u8 = 27;
 
-/// Whether the integer with this head goes out as a float.
-pub(super) fn becomes_float(head: Head) -> bool {
+/// Writes the integer that has this major type and argument.
+#[inline]
+pub(super) fn write(out: &mut Vec<u8>, major: u8, argument: u64) {
     // A negative integer's argument is one less than its magnitude.
-    let magnitude = head
-        .argument
-        .saturating_add(u64::from(head.is(Major::Negative)));
-    head.info == WIDE && magnitude <= MAX_SAFE_INTEGER
-}
-
-/// Writes a float over the integer that lies at `at`. Both take nine bytes.
-pub(super) fn write_as_float(cbor: &mut [u8], at: usize) {
-    let item = cbor.get_mut(at..).and_then(<[u8]>::first_chunk_mut);
-    let Some([first, argument @ ..]): Option<&mut [u8; 9]> = item else {
-        return;
-    };
-    let magnitude = u64::from_be_bytes(*argument);
-    let float = if *first == WIDE {
-        magnitude as f64
+    let is_negative = major == write::NEGATIVE;
+    if argument <= u32::MAX.into() || argument > MAX_SAFE_INTEGER - u64::from(is_negative) {
+        write::head(out, major, argument);
+    } else if is_negative {
+        write::float(out, -1.0 - argument as f64);
     } else {
-        -1.0 - magnitude as f64
-    };
-    *first = DOUBLE;
-    *argument = float.to_be_bytes();
+        write::float(out, argument as f64);
+    }
 }
 
 /// The integer for which a float on the wire stands: one that needs more than 32 bits.

@@ -1,14 +1,16 @@
-//! The binary and the readable form, with serde_json as the reference for the latter.
+//! Types with two forms, as JSON has them and as each release has written them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use nacp_proto::{EpochMillis, Form, Headers, Payload};
+use nacp_proto::{EpochMillis, Payload};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
+
+use crate::values::form::Form;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Port(u16);
@@ -32,7 +34,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn both_forms_decode_and_the_readable_one_equals_json(
+    fn every_form_decodes_and_only_keys_and_dates_differ_from_json(
         ip: IpAddr,
         port: u16,
         id: u128,
@@ -44,10 +46,9 @@ proptest! {
         let ports = BTreeMap::from([(Port(port), (ip, EpochMillis(millis.into())))]);
         let host = Host { routes, ports, counts };
         let json = serde_json::to_value(&host)?;
-        let (binary, readable) = (Form::Binary.encode(&host)?, Form::Readable.encode(&host)?);
-        prop_assert_eq!(&binary, &Payload::new(&host)?);
-        prop_assert_eq!(&readable.decode::<Value>()?, &json);
-        for payload in [binary, readable, Payload::new(&json)?] {
+        let [current, binary, quoted] = Form::ALL.map(|form| form.encode(&host).unwrap());
+        prop_assert_eq!(&quoted.decode::<Value>()?, &json);
+        for payload in [current, binary, quoted, Payload::new(&json)?] {
             prop_assert_eq!(&payload.decode::<Host>()?, &host);
         }
     }
@@ -56,7 +57,7 @@ proptest! {
 #[test]
 fn a_tagged_date_keeps_its_unit_beside_readable_values() {
     let (date, id) = (EpochMillis(7000), Uuid::from_u128(1));
-    let mixed = Payload::new(&(date, id, "127.0.0.1")).unwrap();
+    let mixed = Form::Binary.encode(&(date, id, "127.0.0.1")).unwrap();
     assert_eq!(mixed.decode(), Ok((date, id, IpAddr::from([127, 0, 0, 1]))));
 }
 
@@ -81,26 +82,16 @@ fn only_keys_may_be_quoted_and_errors_name_the_actual_fault() {
             .decode::<BTreeMap<u8, (IpAddr, u8)>>();
         assert_eq!(decoded.unwrap_err().to_string(), error);
     }
-    let binary = Payload::new(&(IpAddr::from([127, 0, 0, 1]), "2")).unwrap();
+    let binary = Form::Binary
+        .encode(&(IpAddr::from([127, 0, 0, 1]), "2"))
+        .unwrap();
     let error = binary.decode::<(IpAddr, u8)>().unwrap_err();
     assert_eq!(error.to_string(), "[1]: invalid type: text, expected u8");
 }
 
 #[test]
-fn the_readable_form_preserves_bytes_and_tags() {
-    assert_eq!(
-        Form::Readable.encode(&vec![1_u8]).unwrap().as_cbor(),
-        [0x41, 1]
-    );
+fn bytes_and_tags_are_preserved() {
+    assert_eq!(Payload::new(&vec![1_u8]).unwrap().as_cbor(), [0x41, 1]);
     let tagged = Payload::from_cbor(vec![0xc9, 0x41, 1]).unwrap();
-    assert_eq!(Form::Readable.encode(&tagged), Ok(tagged));
-}
-
-#[test]
-fn only_the_reserved_header_selects_the_readable_form() {
-    let header = |value: &str| Headers::from([("nacp-form".to_owned(), value.to_owned())]);
-    assert_eq!(Form::Readable.to_headers(), header("readable"));
-    assert_eq!(Form::requested_by(&header("readable")), Form::Readable);
-    assert_eq!(Form::requested_by(&header("other")), Form::Binary);
-    assert_eq!(Form::requested_by(&Headers::new()), Form::Binary);
+    assert_eq!(Payload::new(&tagged), Ok(tagged));
 }

@@ -18,3 +18,4 @@ mod registering;
 mod support;
 mod unknown_fields;
 mod values;
+mod writing;

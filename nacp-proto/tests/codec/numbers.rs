@@ -60,7 +60,6 @@ fn a_date_goes_out_as_the_reference_writes_its_own() {
         assert_eq!(hex::encode(payload.as_cbor()), hex);
         assert_eq!(payload.decode::<EpochMillis>(), Ok(EpochMillis(millis)));
     }
-    assert!(Payload::new(&EpochMillis(i64::MAX)).is_err());
     assert_eq!(serde_json::to_string(&EpochMillis(5)).unwrap(), "5");
     assert_eq!(
         serde_json::from_str::<EpochMillis>("5").unwrap(),

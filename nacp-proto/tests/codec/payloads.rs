@@ -147,8 +147,8 @@ fn map_keys_that_the_reference_cannot_read_are_refused() {
     assert_eq!(Payload::new(&(1, map)), Err(PayloadError::MapKey { at: 3 }));
     assert_eq!(
         Payload::new(&Value::Map(vec![(Value::from(1_u128 << 64), 1.into())])),
-        Err(PayloadError::MapKey { at: 2 }),
-        "a big integer is a tagged byte string"
+        Payload::new(&BTreeMap::from([("18446744073709551616", 1)])),
+        "a big integer would be a tagged byte string"
     );
     for key in [
         Value::Null,
@@ -218,13 +218,10 @@ impl Serialize for Lying {
 }
 
 #[test]
-fn a_value_that_refuses_or_lies_is_an_error() {
+fn a_value_that_refuses_is_an_error_and_a_wrong_length_is_corrected() {
     let error = Payload::new(&Refusing).unwrap_err();
     assert!(error.to_string().contains("not today"), "{error}");
-    assert!(matches!(
-        Payload::new(&Lying),
-        Err(PayloadError::NotWellFormed(_))
-    ));
+    assert_eq!(Payload::new(&Lying), Payload::new(&[1, 2]));
 }
 
 #[test]

@@ -7,6 +7,9 @@ macro_rules! data {
 }
 
 mod differential;
+pub(crate) mod form;
 mod javascript;
+mod nested;
+mod node;
 mod pages;
 mod paths;

@@ -166,7 +166,15 @@ impl<T> Stage<T> {
 impl<T: DeserializeOwned + 'static, E: ServiceError> Stream for Download<T, E> {
     type Item = Result<T, CallError<E::Value>>;
 
+    #[inline]
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        // An input that no task sends must be polled with each item.
+        if let Stage::Open(transfer, output) = self.stage.get_mut()
+            && !transfer.needs_polls()
+            && let Some(item) = ready!(output.poll_buffered(cx))
+        {
+            return Poll::Ready(Some(Ok(item)));
+        }
         let item = ready!(self.poll_item(cx));
         if !matches!(item, Some(Ok(_))) {
             *self.stage.get_mut() = Stage::Ended;

@@ -69,7 +69,7 @@ impl Content {
 impl Outgoing {
     /// Encodes the argument. If that fails, so does the request.
     pub fn new(route: &Arc<Route>, name: &str, argument: &(impl Serialize + ?Sized)) -> Self {
-        Self::encoded(route, None, name, route.driver.form().encode(argument))
+        Self::encoded(route, None, name, Payload::new(argument))
     }
 
     /// Creates a request to `to` instead of the app that the route names. A route to any app still chooses one itself.

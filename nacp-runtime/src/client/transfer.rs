@@ -8,7 +8,6 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use nacp_proto::Form;
 use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
@@ -34,16 +33,17 @@ where
 
 /// Sends a source, whose type it hides.
 pub(super) type Feed =
-    Box<dyn FnOnce(StreamWriter, Form) -> BoxFuture<'static, Result<(), StreamError>> + Send>;
+    Box<dyn FnOnce(StreamWriter) -> BoxFuture<'static, Result<(), StreamError>> + Send>;
 
 pub(super) fn feed<T: Serialize + Send + 'static>(source: impl Source<T>) -> Feed {
-    Box::new(|writer, form| Box::pin(Sender::new(writer, form).send_from(source)))
+    Box::new(|writer| Box::pin(Sender::new(writer).send_from(source)))
 }
 
 /// A job with streams. Dropping it aborts the job, since nobody is left to learn its outcome.
 pub(super) struct Transfer {
     pub(super) call: Arc<Call>,
     input: Input,
+    has_feed: bool,
 }
 
 /// Drives the input, and yields a failure on this side, which the job's response would not explain.
@@ -66,16 +66,24 @@ impl Transfer {
         let (call, outgoing) = (Arc::new(call), job.outgoing);
         // Nobody reads parts here, and the handler would wait for that.
         call.discard_items();
-        let ((writer, reader), form) = (call.streams(), call.driver().form());
+        let (writer, reader) = call.streams();
+        let has_feed = feed.is_some();
         let failure = Box::pin(async move {
             tokio::select! {
                 biased;
                 Err(error) = outgoing.unless_abandoned::<()>(pending()) => error.into(),
-                error = send(feed, writer, form) => error,
+                error = send(feed, writer) => error,
             }
         });
         let input = Input::Polled(failure);
-        Ok((Self { call, input }, reader))
+        Ok((
+            Self {
+                call,
+                input,
+                has_feed,
+            },
+            reader,
+        ))
     }
 
     /// Leaves the input to a task, so that it flows while nobody polls.
@@ -98,6 +106,12 @@ impl Transfer {
         };
         let _task = AbortOnDropHandle::new(scheduler.hand_off(|| scheduler.spawn_boxed(task)));
         self.input = Input::Spawned { failure, _task };
+    }
+
+    /// Returns whether the input flows only through [`poll_failure`](Self::poll_failure).
+    #[inline]
+    pub(super) const fn needs_polls(&self) -> bool {
+        self.has_feed && matches!(self.input, Input::Polled(_))
     }
 
     pub(super) fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<StreamError> {
@@ -124,12 +138,12 @@ impl Drop for Transfer {
     }
 }
 
-async fn send(feed: Option<Feed>, writer: StreamWriter, form: Form) -> StreamError {
+async fn send(feed: Option<Feed>, writer: StreamWriter) -> StreamError {
     let Some(feed) = feed else {
         drop(writer);
         return pending().await;
     };
-    match feed(writer, form).await {
+    match feed(writer).await {
         // The response says why the handler has stopped reading.
         Ok(()) | Err(StreamError::Closed | StreamError::Job(_)) => pending().await,
         Err(error) => error,

@@ -36,8 +36,6 @@ pub struct Options {
     pub auth_with: Option<Supplier<Payload>>,
     /// Whether credentials may be sent over connections that others can read.
     pub exposes_auth: bool,
-    /// The form in which the app encodes its values.
-    pub form: nacp_proto::Form,
     /// The items that a stream buffers for its reader. Default 1024.
     pub stream_capacity: usize,
     /// A value that is dropped once the driver has terminated, such as a file lock.
@@ -65,7 +63,6 @@ impl Options {
             auth: None,
             auth_with: None,
             exposes_auth: false,
-            form: nacp_proto::Form::Binary,
             stream_capacity: 1024,
             guard: None,
             middleware: Vec::new(),

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::{fmt, io};
 
-use nacp_proto::Form;
+use nacp_proto::Payload;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -134,14 +134,13 @@ impl ServiceError for HandlerError {
 impl HandlerError {
     /// Creates a `processor-failed` error with the text and the value of `error`, which a client reads as [`CallError::Service`].
     ///
-    /// The value has the [readable form](Form::Readable), since it may be forwarded to any caller. If it cannot be encoded, only the
-    /// text is sent.
+    /// If the value cannot be encoded, only the text is sent.
     pub fn typed(error: &(impl fmt::Display + Serialize)) -> Self {
         let failure = TypedFailure {
             error: error.to_string(),
             value: error,
         };
-        match Form::Readable.encode(&failure) {
+        match Payload::new(&failure) {
             Ok(payload) => Self::custom(FAILED, payload),
             Err(why) => {
                 tracing::warn!(%why, "a typed error cannot be encoded, and is sent as text");

@@ -162,7 +162,7 @@ pub(crate) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Rece
                 } = &overflow;
                 tracing::warn!(%app, %name, dropped, "stream-overflow");
                 driver.bus.emit_with("napp:internal:notify:warning", || {
-                    Payload::binary(&overflow).unwrap_or_default().into()
+                    Payload::new(&overflow).unwrap_or_default().into()
                 });
             }
         }

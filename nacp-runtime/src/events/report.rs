@@ -50,7 +50,7 @@ pub(crate) fn interest<T: 'static>(bus: &EventBus<T>) -> Interest {
 
 /// The payload of a report.
 pub(crate) fn to_payload(report: &Report) -> Payload {
-    Payload::binary(&map(fields(report))).unwrap_or_default()
+    Payload::new(&map(fields(report))).unwrap_or_default()
 }
 
 /// Its keys, each with its value if there is one.

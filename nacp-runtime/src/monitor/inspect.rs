@@ -14,12 +14,6 @@ use crate::events::observers::links::LinkWatch;
 use crate::executor::budget::cooperate;
 
 impl Driver {
-    /// Returns the form in which the app encodes its values.
-    #[doc(hidden)]
-    pub const fn form(&self) -> nacp_proto::Form {
-        self.options.form
-    }
-
     /// Returns the app's id.
     pub const fn app_id(&self) -> &AppId {
         &self.app

@@ -40,6 +40,20 @@ impl<T: DeserializeOwned + 'static> Receiver<T> {
     pub async fn recv(&mut self) -> Result<Option<T>, StreamError> {
         self.try_next().await
     }
+
+    /// Takes the next item if it is at hand, and needs no payload of its own.
+    #[inline]
+    pub(crate) fn poll_buffered(&mut self, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        self.reader.poll_buffered(cx, |items| {
+            let mut item: Option<T> = None;
+            if let Some(bytes) = <dyn Any>::downcast_mut(&mut item) {
+                *bytes = items.next_bytes();
+            } else if !<dyn Any>::is::<Option<Payload>>(&item) {
+                item = items.next_value();
+            }
+            item
+        })
+    }
 }
 
 impl<T: DeserializeOwned + 'static> Stream for Receiver<T> {
@@ -47,12 +61,8 @@ impl<T: DeserializeOwned + 'static> Stream for Receiver<T> {
 
     #[inline]
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let mut item: Option<T> = None;
-        if let Some(bytes) = <dyn Any>::downcast_mut(&mut item) {
-            *bytes = ready!(self.reader.poll_buffered_bytes(cx));
-        }
-        if item.is_some() {
-            return Poll::Ready(item.map(Ok));
+        if let Some(item) = ready!(self.poll_buffered(cx)) {
+            return Poll::Ready(Some(Ok(item)));
         }
         let next = self.reader.poll_next(cx);
         next.map(|next| next.map(|item| decode(&item.map_err(StreamError::of)?)))

@@ -6,7 +6,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
 use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
-use nacp_proto::Form;
+use nacp_proto::Draft;
 use serde::Serialize;
 
 use super::StreamWriter;
@@ -22,16 +22,14 @@ type Sent = Result<(), StreamError>;
 #[derive(Debug)]
 pub struct Sender<T> {
     writer: StreamWriter,
-    form: Form,
     item: PhantomData<fn(T)>,
 }
 
 impl<T> Sender<T> {
-    /// Gives a type to the untyped end of a stream. Items are encoded in `form`.
-    pub const fn new(writer: StreamWriter, form: Form) -> Self {
+    /// Gives a type to the untyped end of a stream.
+    pub const fn new(writer: StreamWriter) -> Self {
         Self {
             writer,
-            form,
             item: PhantomData,
         }
     }
@@ -121,8 +119,8 @@ impl<T: Serialize + 'static> Sink<T> for Sender<T> {
         let written = if let Some(bytes) = <dyn Any>::downcast_ref(&item) {
             self.writer.write_bytes(bytes)
         } else {
-            let payload = self.form.encode(&item).map_err(StreamError::Encode)?;
-            self.writer.write(&payload)
+            let draft = Draft::new(&item).map_err(StreamError::Encode)?;
+            self.writer.write_draft(draft)
         };
         written.map_err(StreamError::of)
     }

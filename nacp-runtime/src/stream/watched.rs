@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
-use nacp_proto::Form;
+use nacp_proto::Payload;
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -20,12 +20,11 @@ impl Invocation {
     ///
     /// # Errors
     ///
-    /// Fails if a value cannot be encoded in `form` or is too large, or the stream has ended.
+    /// Fails if a value cannot be encoded or is too large, or the stream has ended.
     #[doc(hidden)]
     pub async fn serve_watch<T: Serialize>(
         &self,
         mut values: watch::Receiver<T>,
-        form: Form,
     ) -> Result<(), StreamError> {
         let mut output = self.streams().ok_or(StreamError::Closed)?.0;
         self.run.set_delivering();
@@ -34,7 +33,7 @@ impl Invocation {
             poll_fn(|cx| output.poll_ready(cx))
                 .await
                 .map_err(StreamError::of)?;
-            let value = form.encode(&*values.borrow_and_update());
+            let value = Payload::new(&*values.borrow_and_update());
             output
                 .write(
                     &self

@@ -206,12 +206,13 @@ async fn a_failure_has_its_reason_and_only_a_typed_one_a_value() {
 #[tokio::test]
 async fn a_handler_gets_only_the_listed_headers() {
     let headers = async |ctx: AbilityContext, (): ()| Ok::<_, HandlerError>(ctx.headers().clone());
-    let listed = ["TraceParent", "nacp-form"];
+    let listed = ["TraceParent", "nacp-unknown-fields"];
     let site = Site::start(|it| it.ability("headers", headers).forward_headers(listed)).await;
-    let request = site.post("headers", "").header("nacp-form", "binary");
+    let request = site
+        .post("headers", "")
+        .header("nacp-unknown-fields", "ignore");
     let response = request.clone().header("traceparent", "é").send().await;
-    let expected =
-        json!({ "nacp-form": "readable", "nacp-unknown-fields": "refuse", "traceparent": "é" });
+    let expected = json!({ "nacp-unknown-fields": "refuse", "traceparent": "é" });
     assert_eq!(response.json(200), expected);
     let large = request.header("traceparent", "a".repeat(8192));
     large.send().await.problem(431, "too-large");

@@ -1,8 +1,10 @@
 //! Jobs with a key.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use nacp::proto::EpochMillis;
 use nacp::store::JobStore;
 use nacp::{Builder, HandlerError, JobContext};
 use nacp_test_deployed::{Order, Receipt};
@@ -10,6 +12,7 @@ use nacp_test_support::deadline::within;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::mpsc;
+use uuid::Uuid;
 
 use super::client::Response;
 use super::{Site, order, receipt};
@@ -52,6 +55,41 @@ async fn a_job_is_submitted_polled_and_joined_by_a_page() {
     assert_eq!(outcome(&site, location).await.json(200), receipt("ann", 1));
     site.store.wait_started(2).await;
     assert_eq!(site.store.started().len(), 2);
+}
+
+#[tokio::test]
+async fn a_job_that_rust_has_started_has_the_same_argument_and_result_in_json() {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct Scan {
+        id: Uuid,
+        at: EpochMillis,
+        pages: BTreeMap<u32, bool>,
+        note: Option<String>,
+    }
+    let runs = Arc::new(AtomicU32::new(0));
+    let counted = Arc::clone(&runs);
+    let echo = move |_: JobContext, scan: Scan| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        async { Ok::<_, HandlerError>(scan) }
+    };
+    let site = Site::start(|it| it.job("scan", echo)).await;
+    let (page, _) = site.page("ann").await;
+    let (id, at) = (Uuid::max(), EpochMillis(1_800_000_000_123));
+    let scan = Scan {
+        id,
+        at,
+        pages: [(7, true)].into(),
+        note: None,
+    };
+    let mut job = page.run("shop", "scan", &scan).key("a").await.unwrap();
+    assert_eq!(job.response::<Scan>().await.unwrap(), scan);
+
+    let argument = json!({ "id": id, "at": at, "pages": { "7": true } });
+    let expected = serde_json::to_value(scan).unwrap();
+    assert_eq!(outcome(&site, "/api/scan?key=a").await.json(200), expected);
+    let repeat = site.post("scan", argument).header("idempotency-key", "a");
+    assert_eq!(repeat.send().await.json(200), expected);
+    assert_eq!(runs.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]

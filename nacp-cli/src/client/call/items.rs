@@ -107,9 +107,9 @@ impl View {
 
     fn draw(&mut self, update: &Payload) -> bool {
         if self.can_draw
-            && let Some(text) = self
-                .meter
-                .render(&value::shown(update), Instant::now(), BAR_WIDTH)
+            && let Some(text) =
+                self.meter
+                    .render(&value::shown_answer(update), Instant::now(), BAR_WIDTH)
         {
             let bar = self
                 .bar
@@ -132,7 +132,7 @@ fn print(item: &JobItem, output: &mut Output) -> io::Result<()> {
             "part {number} is repeated, because the job restarted"
         ));
     }
-    let shown = Json::printed(&item.payload);
+    let shown = Json::answer(&item.payload);
     match output.format() {
         Format::Human => output.human(shown),
         Format::Ndjson => {

@@ -173,7 +173,7 @@ impl Pipe<'_> {
 
 /// Prints a result to standard error, because standard output belongs to the stream.
 fn print_result(result: &Payload, notes: Notes) {
-    let json = Json::printed(result).to_string();
+    let json = Json::answer(result).to_string();
     if !matches!(json.as_str(), "null" | "{}") {
         notes.note(format_args!("result: {}", harmless(json)));
     }

@@ -446,7 +446,7 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
     if let Some(rejection) = error.rejection() {
         let why = rejection.why.as_deref().unwrap_or("without a reason");
         let mut failure = Failure::new(Exit::SaidNo, stage, why, escaped(error.to_string()));
-        failure.payload = Some(value::shown(&rejection.payload));
+        failure.payload = Some(value::shown_answer(&rejection.payload));
         if matches!(error, RequestError::NotFound(_)) {
             failure.hint = Some("`nacp-cli ls` lists what the app offers".to_owned());
         } else if matches!(error, RequestError::Expired(_)) {

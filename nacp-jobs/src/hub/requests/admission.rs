@@ -376,7 +376,7 @@ fn detached(
         key,
         mode: None,
         submission: (fresh_id(io), 0),
-        digest: Some(Digest::of(argument)),
+        digest: Some(Digest::of_any_language(argument)),
         argument: argument.clone(),
         options: options.clone(),
     })

@@ -171,7 +171,7 @@ fn is_conflict(refusal: &Answer) -> bool {
 fn fit_deeper(mut record: JobRecord) -> JobRecord {
     record
         .progress
-        .take_if(|update| Payload::binary(&[[[[&*update]]]]).is_err());
+        .take_if(|update| Payload::new(&[[[[&*update]]]]).is_err());
     record
 }
 

@@ -69,7 +69,7 @@ impl Worker {
 
     fn restore_job(&mut self, io: &mut Io, key: JobKey, mut record: Unfinished) {
         record.header.format = FORMAT;
-        let digest = Digest::of(&record.argument);
+        let digest = Digest::of_any_language(&record.argument);
         let mut job = Job::keyed(key, Some(digest), record);
         job.charge = io.node.charge_stored(job.caller(), &job.argument);
         let (is_aborted, is_crashing) = (job.is_aborted(), is_crashing(&job));

@@ -34,7 +34,7 @@ impl Calls {
         let mut waiting = self.abandoned.take().filter(|ids| !ids.0.is_empty())?;
         let count = waiting.0.len().min(MAX_IDS);
         let ids: Vec<_> = waiting.0.drain(..count).map(|id| id.to_text()).collect();
-        Some((Payload::binary(&ids).unwrap_or_default(), waiting))
+        Some((Payload::new(&ids).unwrap_or_default(), waiting))
     }
 
     pub(crate) fn notice_sent(&mut self, rest: Box<Abandoned>) {

@@ -85,7 +85,7 @@ impl Inbound {
             });
         }
         let target_sub_id = id.to_text();
-        Ok(Payload::binary(&Granted { target_sub_id }).unwrap_or_default())
+        Ok(Payload::new(&Granted { target_sub_id }).unwrap_or_default())
     }
 
     fn check_subscribe(&self, cx: &Context, pattern: &str) -> Result<(), Reason> {

@@ -76,7 +76,7 @@ impl Node {
             parent_id: id.clone(),
             target_sub_name: FABRIC,
             hit_sub_name: FABRIC,
-            payload: Payload::binary(&gossip).unwrap_or_default(),
+            payload: Payload::new(&gossip).unwrap_or_default(),
             seq: None,
             joined: None,
         };

@@ -34,7 +34,7 @@ struct Promise {
 }
 
 pub(super) fn promise() -> Payload {
-    Payload::binary(&Promise { is_watched: true }).unwrap_or_default()
+    Payload::new(&Promise { is_watched: true }).unwrap_or_default()
 }
 
 pub(crate) fn is_watched(no_route: &Payload) -> bool {
@@ -81,7 +81,7 @@ impl Node {
             instance: found.flatten().map(|it| hex(it.0)),
             is_watched: found.is_none() && self.watchers.promise(self.out.now(), app),
         };
-        Payload::binary(&presence).unwrap_or_default()
+        Payload::new(&presence).unwrap_or_default()
     }
 
     /// Sends the current presence of `app` to its watchers.

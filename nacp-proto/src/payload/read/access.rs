@@ -5,56 +5,54 @@ use serde::de::{self, DeserializeSeed, Visitor};
 use super::{PayloadReadError, Reader, Result};
 use crate::scan::{Head, MAX_DEPTH, UNDEFINED};
 
+/// Ends an indefinite length.
+const BREAK: u8 = 0xff;
+
 /// The names of a struct's fields, in their order.
 pub(super) type Fields = &'static [&'static str];
 
 /// The items of an array, or the entries of a map, that are still to come.
 pub(super) struct Entries<'a, 'de> {
     reader: &'a mut Reader<'de>,
-    head: Head,
-    done: u64,
+    /// Those of a definite length, and otherwise 0.
+    left: u64,
+    is_indefinite: bool,
     ended: bool,
-    /// Those that have not had their turn.
-    fields: Fields,
-    /// All of them, if this is a struct.
+    /// The fields, if this is a struct.
     known: Option<Fields>,
 }
 
 impl<'a, 'de> Entries<'a, 'de> {
-    pub(super) fn new(reader: &'a mut Reader<'de>, head: Head) -> Self {
+    #[inline]
+    pub(super) const fn new(reader: &'a mut Reader<'de>, head: Head) -> Self {
         Self {
             reader,
-            head,
-            done: 0,
+            left: head.argument,
+            is_indefinite: head.is_indefinite(),
             ended: false,
-            fields: &[],
             known: None,
         }
     }
 
-    pub(super) fn of_struct(self, known: Option<Fields>) -> Self {
-        let fields = known.unwrap_or_default();
-        Self {
-            fields,
-            known,
-            ..self
-        }
+    #[inline]
+    pub(super) const fn of_struct(self, known: Option<Fields>) -> Self {
+        Self { known, ..self }
     }
 
     #[inline]
-    fn more(&mut self) -> Result<bool> {
-        if self.ended {
-            return Ok(false);
+    fn more(&mut self) -> bool {
+        if self.left > 0 {
+            self.left -= 1;
+            return true;
         }
-        self.ended = !self.reader.scanner.more(self.head, self.done)?;
-        self.done += 1;
-        Ok(!self.ended)
+        self.ended = self.ended || !self.is_indefinite || self.reader.scanner.skip_if(&[BREAK]);
+        !self.ended
     }
 
     /// As [`more`](Self::more), after passing over the entries whose value is `undefined`.
     #[cold]
     fn more_defined(&mut self) -> Result<bool> {
-        while self.more()? {
+        while self.more() {
             let mut ahead = self.reader.scanner.clone();
             ahead.skip_item(MAX_DEPTH)?;
             if !ahead.skip_if(&[UNDEFINED]) {
@@ -67,8 +65,17 @@ impl<'a, 'de> Entries<'a, 'de> {
 
     /// Checks that a visitor that has succeeded has taken everything. For one that has failed, it adds this container to the path
     /// of the error, unless that came after all entries.
+    #[inline]
     pub(super) fn finish(&mut self, has_succeeded: bool) -> Result<()> {
-        if has_succeeded && self.more()? {
+        if self.ended {
+            Ok(())
+        } else {
+            self.finish_early(has_succeeded)
+        }
+    }
+
+    fn finish_early(&mut self, has_succeeded: bool) -> Result<()> {
+        if has_succeeded && self.more() {
             return Err(de::Error::custom("more items than expected"));
         }
         if !self.ended {
@@ -78,19 +85,20 @@ impl<'a, 'de> Entries<'a, 'de> {
         Ok(())
     }
 
+    #[inline]
     fn left(&self) -> Option<usize> {
-        if self.head.is_indefinite() {
-            return None;
-        }
-        usize::try_from(self.head.argument.saturating_sub(self.done)).ok()
+        usize::try_from(self.left)
+            .ok()
+            .filter(|_| !self.is_indefinite)
     }
 }
 
 impl<'de> de::SeqAccess<'de> for &mut Entries<'_, 'de> {
     type Error = PayloadReadError;
 
+    #[inline]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
-        if self.more()? {
+        if self.more() {
             seed.deserialize(&mut *self.reader).map(Some)
         } else {
             Ok(None)
@@ -109,22 +117,21 @@ impl<'de> de::MapAccess<'de> for &mut Entries<'_, 'de> {
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         let has_more = match self.reader.skips_undefined {
             true => self.more_defined()?,
-            false => self.more()?,
+            false => self.more(),
         };
         if has_more {
             self.reader.key_at = self.reader.scanner.at();
             if self.reader.is_strict {
                 self.reader.note_key(self.known);
             }
-            if let Some(field) = self.fields.split_off_first() {
-                self.reader.likely_field = field;
-            }
+            self.reader.is_in_struct = self.known.is_some();
             seed.deserialize(&mut *self.reader).map(Some)
         } else {
             Ok(None)
         }
     }
 
+    #[inline]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
         seed.deserialize(&mut *self.reader)
     }
@@ -140,7 +147,7 @@ impl<'de> de::EnumAccess<'de> for &mut Entries<'_, 'de> {
     type Variant = Self;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self)> {
-        if !self.more()? {
+        if !self.more() {
             return Err(de::Error::custom("a map without the name of a variant"));
         }
         Ok((seed.deserialize(&mut *self.reader)?, self))

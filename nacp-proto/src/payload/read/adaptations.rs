@@ -186,7 +186,7 @@ impl<'de> Reader<'de> {
             return Some(bytes);
         }
         if self.peek().ok()?.is(Major::Tag) && known.refuses(visitor, |it| *it == Found::Tag) {
-            return self.date();
+            return self.date().map(Translation::Scalar);
         }
         let wide = self.take(|scanner| {
             let integer = wide_integer::read(scanner.head().ok()?)?;

@@ -1,8 +1,7 @@
-//! Binary values inside tagged, untagged and flattened types.
+//! Dates and binary addresses inside tagged, untagged and flattened types.
 //!
-//! serde copies such a type into a buffer first, and the buffer claims to be a human-readable format whatever its source. A
-//! type with two forms is therefore written in the binary one but read in the readable one. The forms that their bytes identify
-//! are translated on the way into the buffer. For the others, the error says what the sender has to do.
+//! serde copies such a type into a buffer first. That has no tags, and claims to be a human-readable format whatever its source.
+//! So a date enters it as a number, and an address that 0.2 has written in the binary form as text, if its bytes identify it.
 
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
@@ -11,7 +10,7 @@ use serde::de::{DeserializeOwned, Expected};
 
 use super::scalar::Scalar;
 use super::translation::Translation;
-use super::{Pass, Reader};
+use super::{Pass, Reader, counts};
 use crate::payload::EpochMillis;
 
 /// How serde's buffer describes itself, which is the only way to recognise it.
@@ -34,32 +33,35 @@ impl<'de> Reader<'de> {
         }
         if is_buffered_value
             && self.pass == Pass::Translating
-            && let Some(readable) = self.readable_form()
+            && let Some(address) = self.binary_address()
         {
-            return Some(readable);
+            return Some(Translation::Text(address));
         }
         self.adaptations?;
         self.adapt_any(&description)
     }
 
-    pub(super) fn date(&mut self) -> Option<Translation<'de>> {
-        let EpochMillis(millis) = self.try_binary()?;
-        Some(Translation::Scalar(Scalar::Signed(millis)))
+    /// Consumes a date, unless `visitor` may want its tag.
+    pub(super) fn buffered_date(&mut self, visitor: &dyn Expected) -> Option<Scalar> {
+        if !self.untags_dates && visitor.to_string() != BUFFER {
+            return None;
+        }
+        counts::count_date();
+        self.date()
     }
 
-    /// Consumes the next item if it is an address or a date.
-    fn readable_form(&mut self) -> Option<Translation<'de>> {
-        match self.scanner.rest() {
-            // Tag 1.
-            [0xc1, ..] => self.date(),
-            // A map whose only key is `V4` or `V6`.
-            [0xa1, 0x62, b'V', b'4' | b'6', ..] => {
-                let ip = self.try_binary().map(|ip: IpAddr| ip.to_string());
-                ip.or_else(|| self.try_binary().map(|addr: SocketAddr| addr.to_string()))
-                    .map(Translation::Text)
-            }
-            _ => None,
+    pub(super) fn date(&mut self) -> Option<Scalar> {
+        let EpochMillis(millis) = self.try_binary()?;
+        Some(Scalar::Signed(millis))
+    }
+
+    /// Consumes a map whose only key is `V4` or `V6`, if it is an address.
+    fn binary_address(&mut self) -> Option<String> {
+        if !matches!(self.scanner.rest(), [0xa1, 0x62, b'V', b'4' | b'6', ..]) {
+            return None;
         }
+        let ip = self.try_binary().map(|ip: IpAddr| ip.to_string());
+        ip.or_else(|| self.try_binary().map(|addr: SocketAddr| addr.to_string()))
     }
 
     /// Consumes the next item if it is a `T` in the binary form.

@@ -64,7 +64,7 @@ impl<'de> Reader<'de> {
             return number.map(Translation::Scalar);
         }
         if is_buffer && coercion == Coercion::DatesAsMillis {
-            return self.date();
+            return None;
         }
         let text = self.coerce_text()?;
         known.has_spelled_date.set(true);
@@ -81,7 +81,8 @@ impl<'de> Reader<'de> {
         Some(text)
     }
 
-    fn is_at_date(&self) -> bool {
+    #[inline]
+    pub(super) fn is_at_date(&self) -> bool {
         matches!(self.scanner.rest(), [DATE, ..])
     }
 

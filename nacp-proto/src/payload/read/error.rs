@@ -1,9 +1,8 @@
-use std::cell::Cell;
 use std::fmt::{self, Write};
 
 use serde::de::{self, Unexpected};
 
-use super::{date_errors, refusal};
+use super::{counts, date_errors, refusal};
 use crate::scan::{Head, Major, ScanError};
 
 /// An error from deserializing a payload.
@@ -39,7 +38,9 @@ impl PayloadReadError {
         // Untagged enums create errors on the way to a success, so this avoids growing the string.
         let mut message = String::with_capacity(128);
         let _ = write!(message, "{text}");
-        observe(&message);
+        refusal::observe(&message);
+        date_errors::observe(&message);
+        counts::count_error(&message);
         Self::Unfit {
             message: message.as_str().into(),
         }
@@ -50,41 +51,6 @@ impl de::Error for PayloadReadError {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self::unfit(&message)
     }
-}
-
-/// Counts the refusals that can make a pass succeed with a wrong value: a flattened `Option` or an untagged enum discards the error,
-/// and continues with `None` or another variant. The counts wrap.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Refused {
-    /// Binary addresses, which serde's buffer cannot read.
-    pub(super) addresses: u32,
-    /// Positive integers that travel as floats, refused by a visitor that may take them as signed.
-    pub(super) wide_integers: u32,
-}
-
-thread_local! {
-    /// serde gives the code that creates an error no access to the reader.
-    static REFUSED: Cell<Refused> = const { Cell::new(Refused { addresses: 0, wide_integers: 0 }) };
-}
-
-/// Returns this thread's counts.
-#[inline]
-pub(super) fn refused() -> Refused {
-    REFUSED.get()
-}
-
-/// Observes each error message as it is created.
-fn observe(message: &str) {
-    refusal::observe(message);
-    date_errors::observe(message);
-    let mut counts = refused();
-    let expected = message.strip_prefix("invalid type: map, expected ");
-    if matches!(expected, Some("IP address" | "socket address")) {
-        counts.addresses = counts.addresses.wrapping_add(1);
-    } else if refusal::may_want_signed(message) {
-        counts.wide_integers = counts.wide_integers.wrapping_add(1);
-    }
-    REFUSED.set(counts);
 }
 
 /// Returns the name that a message reports as an unknown variant.

@@ -62,7 +62,7 @@ fn item<'a>(
     Some(text)
 }
 
-pub(super) fn untagged_head(scanner: &mut Scanner<'_>) -> Option<Head> {
+pub(in crate::payload) fn untagged_head(scanner: &mut Scanner<'_>) -> Option<Head> {
     std::iter::from_fn(|| scanner.head().ok()).find(|head| !head.is(Major::Tag))
 }
 
@@ -75,7 +75,7 @@ pub(super) fn is_field(key: &[u8]) -> bool {
 }
 
 /// Reads a number or a boolean, and spells it as a JSON key.
-pub(super) fn scalar_as_text(scanner: &mut Scanner<'_>) -> Option<String> {
+pub(in crate::payload) fn scalar_as_text(scanner: &mut Scanner<'_>) -> Option<String> {
     let head = scanner.head().ok()?;
     Some(match (head.major, wide_integer::read(head)) {
         (_, Some(integer)) => integer.to_string(),

@@ -1,8 +1,10 @@
-//! The passes that follow the binary one. They share the type's one `Deserialize` instance, and are not generic themselves.
+//! The passes that follow the first. They share the type's one `Deserialize` instance, and are not generic themselves.
+
+use bytes::Bytes;
 
 use super::adaptations::{Adaptations, PRIMITIVES};
 use super::coercion::{self, Coercion};
-use super::error::{Refused, refused};
+use super::counts::Counts;
 use super::path::{self, Position};
 use super::{Pass, PayloadReadError, Reader, Result, date_errors, refusal, remedy};
 use crate::payload::rewrite::rewrite;
@@ -22,6 +24,9 @@ pub(super) trait Target {
 
     /// Makes the latest value the result.
     fn keep(&mut self);
+
+    /// Returns the counts of the passes that have read the result, and the latest value.
+    fn counts(&self) -> [Counts; 2];
 }
 
 /// The method of `Payload` that reads.
@@ -93,9 +98,11 @@ pub(super) fn recover(
     mut failure: Failure,
     target: &mut dyn Target,
 ) -> Result<()> {
-    let before = refused();
-    let is_read = other_forms(cbor, &mut failure, target)
-        || (method != Method::ToValue && repaired(cbor, target))
+    let is_read = other_forms(cbor, &mut failure, target);
+    let repaired = (!is_read && method != Method::ToValue).then(|| repaired(cbor, target));
+    let repaired = repaired.flatten();
+    let is_read = is_read
+        || repaired.is_some()
         || (!failure.is_final() && adapted_forms(cbor, None, &mut failure, target))
         || (method != Method::ToValue && coerced(cbor, &mut failure, target))
         || without_undefined(cbor, target);
@@ -103,20 +110,27 @@ pub(super) fn recover(
         return Err(failure.into_error(cbor, method));
     }
     target.keep();
-    if needs_signed(cbor, before, target) {
-        target.keep();
-    }
+    verify(repaired.as_deref().unwrap_or(cbor), target);
     Ok(())
 }
 
-/// Reads a type again if the binary pass has read it by discarding an address, or an integer that it takes only as signed.
-pub(super) fn verify(cbor: &[u8], before: Refused, target: &mut dyn Target) {
-    if needs_signed(cbor, before, target)
-        || (refused().addresses != before.addresses
-            && run(cbor, Pass::Translating, None, target).is_ok())
+/// Reads a type again if its value comes from a pass that has discarded an error, which another presentation would have avoided.
+pub(super) fn verify(cbor: &[u8], target: &mut dyn Target) {
+    let [kept, _] = target.counts();
+    if (kept.wide_integers > 0 && needs_signed(cbor, target))
+        || (kept.addresses > 0 && run(cbor, Pass::Translating, None, target).is_ok())
+        || (kept.errors > 0 && kept.dates > 0 && needs_dates_as_text(cbor, target))
     {
         target.keep();
     }
+}
+
+/// Reads the dates in serde's buffer as text, and returns whether that avoids an error without taking one from an `EpochMillis`.
+fn needs_dates_as_text(cbor: &[u8], target: &mut dyn Target) -> bool {
+    let adaptations = Adaptations::new(Some(Coercion::DatesAsText));
+    let is_read = run(cbor, Pass::Readable, Some(&adaptations), target).is_ok();
+    let [as_millis, as_text] = target.counts();
+    is_read && as_text.errors < as_millis.errors && as_text.millis >= as_millis.millis
 }
 
 #[inline]
@@ -136,16 +150,16 @@ fn run(
 
 #[inline]
 fn other_forms(cbor: &[u8], furthest: &mut Failure, target: &mut dyn Target) -> bool {
-    for pass in [Pass::Readable, Pass::Translating] {
-        // The empty map of a call without an argument has nothing to translate.
-        if pass == Pass::Translating && cbor == [write::MAP] {
-            break;
-        }
+    // The empty map of a call without an argument is the same in each.
+    if cbor == [write::MAP] {
+        return false;
+    }
+    for pass in [Pass::Binary, Pass::Translating] {
         let Err(later) = run(cbor, pass, None, target) else {
             return true;
         };
-        if later.position.at >= furthest.position.at
-            && (pass == Pass::Readable || later.has_buffered)
+        if later.position.at > furthest.position.at
+            || (later.position.at == furthest.position.at && later.has_buffered)
         {
             *furthest = later;
         }
@@ -153,23 +167,20 @@ fn other_forms(cbor: &[u8], furthest: &mut Failure, target: &mut dyn Target) -> 
     false
 }
 
-/// Reads an empty map as null, and anything else without its duplicate keys.
-fn repaired(cbor: &[u8], target: &mut dyn Target) -> bool {
-    let mut read = |cbor: &[u8]| {
-        let before = refused().addresses;
-        if let Err(mut failure) = run(cbor, Pass::Binary, None, target) {
-            return other_forms(cbor, &mut failure, target);
-        }
-        if refused().addresses != before {
-            // A failure leaves the value of the binary pass in place.
-            let _ = run(cbor, Pass::Translating, None, target);
-        }
-        true
+/// Reads an empty map as null, and anything else without its duplicate keys. Returns what it has read.
+fn repaired(cbor: &[u8], target: &mut dyn Target) -> Option<Bytes> {
+    let normal = if is_empty_map(cbor) {
+        Bytes::from_static(&[write::NULL])
+    } else if cbor.len() <= MAX_REPAIRED {
+        rewrite(cbor).ok().filter(|normal| normal != cbor)?.freeze()
+    } else {
+        return None;
     };
-    if is_empty_map(cbor) {
-        return read(&[0xf6]);
-    }
-    cbor.len() <= MAX_REPAIRED && rewrite(cbor).is_ok_and(|normal| normal != cbor && read(&normal))
+    let is_read = match run(&normal, Pass::Readable, None, target) {
+        Ok(()) => true,
+        Err(mut failure) => other_forms(&normal, &mut failure, target),
+    };
+    is_read.then_some(normal)
 }
 
 /// Reads without the fields whose value is `undefined`, which JSON would have left out.
@@ -252,10 +263,7 @@ fn adapted(
 }
 
 /// Reads wide integers as signed, and returns whether some visitor takes them only so. Up to 0.2.3 they were always signed.
-fn needs_signed(cbor: &[u8], before: Refused, target: &mut dyn Target) -> bool {
-    if refused().wide_integers == before.wide_integers {
-        return false;
-    }
+fn needs_signed(cbor: &[u8], target: &mut dyn Target) -> bool {
     let mut refusals = |pass, adaptations| {
         let (outcome, mut all) = refusal::record(|| run(cbor, pass, Some(&adaptations), target));
         all.retain(refusal::Refusal::is_wide_unsigned);

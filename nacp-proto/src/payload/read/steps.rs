@@ -10,7 +10,9 @@ use super::number::Number;
 use super::scalar::Scalar;
 use super::translation::Key;
 use super::{Pass, PayloadReadError, Reader, Result};
-use crate::scan::{Head, MAX_DEPTH, Major};
+use crate::payload::wide_integer;
+use crate::scan::{Head, MAX_DEPTH, Major, UNDEFINED};
+use crate::write::NULL;
 
 /// The start of an item that can be read as a sequence.
 pub(super) enum Sequence<'de> {
@@ -85,7 +87,8 @@ impl<'de> Reader<'de> {
     }
 
     fn u128(&mut self, expected: &dyn Expected) -> Result<u128> {
-        self.number(expected)?.unsigned(expected)
+        let wide = self.take(|it| wide_integer::read(it.head().ok()?)?.try_into().ok());
+        wide.map_or_else(|| self.number(expected)?.unsigned(expected), Ok)
     }
 
     /// Reads a number that is most likely a float.
@@ -141,7 +144,8 @@ impl<'de> Reader<'de> {
     }
 
     fn i128(&mut self, expected: &dyn Expected) -> Result<i128> {
-        self.number(expected)?.signed(expected)
+        let wide = self.take(|it| Some(wide_integer::read(it.head().ok()?)?.into()));
+        wide.map_or_else(|| self.number(expected)?.signed(expected), Ok)
     }
 
     /// Reads a string of less than 256 bytes, if one is next.
@@ -152,16 +156,6 @@ impl<'de> Reader<'de> {
     }
 
     /// Reads a string that is not short.
-    /// Reads the name of the field that usually comes next, if it does. Comparing costs less than validating it as UTF-8.
-    #[inline]
-    pub(super) fn take_likely_field(&mut self) -> Option<&'de str> {
-        let mut ahead = self.scanner.clone();
-        (ahead.take_short_text()? == self.likely_field.as_bytes()).then(|| {
-            self.scanner = ahead;
-            self.likely_field
-        })
-    }
-
     pub(super) fn other_text(&mut self, expected: &dyn Expected) -> Result<Cow<'de, str>> {
         if self.adaptations.is_some()
             && let Some(text) = self.adapt_text().or_else(|| self.coerce_text())
@@ -217,20 +211,24 @@ impl<'de> Reader<'de> {
     }
 
     /// Reads null or undefined, if that is next.
-    pub(super) fn take_nothing(&mut self) -> Result<bool> {
-        let mut ahead = self.scanner.clone();
-        let is_nothing = ahead.head()?.is_nothing();
-        if is_nothing {
-            self.scanner = ahead;
-        }
-        Ok(is_nothing)
+    #[inline]
+    pub(super) fn take_nothing(&mut self) -> bool {
+        self.scanner.skip_if(&[NULL]) || self.scanner.skip_if(&[UNDEFINED])
     }
 
     pub(super) fn skip(&mut self) -> Result<()> {
         Ok(self.scanner.skip_item(MAX_DEPTH)?)
     }
 
+    #[inline]
     pub(super) fn map_head(&mut self, expected: &dyn Expected) -> Result<Head> {
+        match self.scanner.take_small_map() {
+            Some(head) => Ok(head),
+            None => self.other_map_head(expected),
+        }
+    }
+
+    fn other_map_head(&mut self, expected: &dyn Expected) -> Result<Head> {
         let head = self.head()?;
         if head.is(Major::Map) {
             Ok(head)

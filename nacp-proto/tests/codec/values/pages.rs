@@ -1,4 +1,4 @@
-//! What a page could send as JSON decodes to the same value, and the readable form has the shape of JSON (specification, 3.1.10).
+//! What a page could send as JSON decodes to the same value, and a value has the shape of JSON (specification, 3.1.10).
 //!
 //! The last tests list the exceptions.
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use chrono::{DateTime, FixedOffset, NaiveDate, Utc};
-use nacp_proto::{EpochMillis, Form, Payload, PayloadReadError};
+use nacp_proto::{EpochMillis, Payload, PayloadReadError};
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRng, TestRunner};
 use serde::de::DeserializeOwned;
@@ -272,11 +272,15 @@ fn templates() -> Vec<(&'static str, Vec<Value>)> {
     rows.collect()
 }
 
-/// Returns how the readable form of a value differs from its JSON.
+/// Returns how a value differs from its JSON, apart from its keys and dates.
 fn difference_in_shape(shape: &Shape) -> Option<String> {
     // It has no integers beyond 64 bits.
     let json = serde_json::to_value(shape).ok()?;
-    let sent = Form::Readable.encode(shape).unwrap().to_value().unwrap();
+    let sent = super::form::Form::Quoted
+        .encode(shape)
+        .unwrap()
+        .to_value()
+        .unwrap();
     (!has_shape(&sent, &json)).then(|| format!("{json} is sent as {sent:?}"))
 }
 
@@ -301,7 +305,7 @@ fn what_serde_json_decodes_has_the_same_value_here_and_returns_in_the_same_shape
             if decoded.as_ref() != Ok(&expected) {
                 failures.push(format!("{json} from {sent:?} is {decoded:?}"));
             }
-            // See `the_readable_form_differs_from_json_in_floats_and_bytes`.
+            // See `a_value_differs_from_json_in_floats_and_bytes`.
             if !names.contains(&"ByRatio") {
                 failures.extend(difference_in_shape(&expected));
             }
@@ -441,12 +445,25 @@ fn a_type_that_takes_an_item_as_it_is_keeps_that_value() {
     assert_eq!(decode(&date), Ok(Untagged::Int(7000)));
     let field = Js::object([("value", date)]);
     assert_eq!(decode(&field), Ok(Field { value: json!(7000) }));
-    let rest = None::<Field<DateTime<Utc>>>;
-    assert_eq!(decode(&field), Ok(Flat { rest }));
     for float in [-0.0, -4_294_967_296.0] {
         assert_eq!(decode(&Js::Number(float)), Ok(Untagged::Float(float)));
         assert_eq!(decode(&Js::Number(float)), Ok(json!(float)));
     }
+}
+
+#[test]
+fn a_date_reaches_a_flattened_option_as_whatever_that_holds() {
+    fn flattened<T: DeserializeOwned>(value: Js) -> Option<T> {
+        let flat: Flat<Option<Field<T>>> = decode(&Js::object([("value", value)])).unwrap();
+        flat.rest.map(|it| it.value)
+    }
+    let (date, millis) = (Js::Date(MILLIS), EpochMillis(MILLIS));
+    assert_eq!(flattened(date.clone()), Some(time(MILLIS)));
+    assert_eq!(flattened(date.clone()), Some(millis));
+    assert_eq!(flattened(date.clone()), Some(MILLIS));
+    assert_eq!(flattened::<bool>(date.clone()), None);
+    let both = Js::Array(vec![Js::Number(MILLIS as f64), date]);
+    assert_eq!(flattened(both), Some((millis, time(MILLIS))));
 }
 
 #[test]
@@ -464,10 +481,10 @@ fn what_json_would_only_guess_is_refused() {
 }
 
 #[test]
-fn the_readable_form_differs_from_json_in_floats_and_bytes() {
+fn a_value_differs_from_json_in_floats_and_bytes() {
     use ciborium::Value as Cbor;
     fn sent(value: &impl serde::Serialize) -> Cbor {
-        Form::Readable.encode(value).unwrap().to_value().unwrap()
+        Payload::new(value).unwrap().to_value().unwrap()
     }
     assert_eq!(sent(&0.1_f32), Cbor::Float(0.100_000_001_490_116_12));
     assert_eq!(sent(&f64::INFINITY), Cbor::Float(f64::INFINITY));

@@ -84,7 +84,7 @@ pub(crate) fn signal_payload(signal: Signal) -> Payload {
     if let Signal::Normal(payload) = signal {
         return payload;
     }
-    Payload::binary(&Control {
+    Payload::new(&Control {
         kind: signal.kind(),
     })
     .unwrap_or_default()
@@ -105,5 +105,5 @@ pub(crate) fn response_payload(answer: &Answer) -> Payload {
         is_ok: answer.result().is_some(),
         why_not_ok: answer.why(),
     };
-    Payload::binary(&response).unwrap_or_default()
+    Payload::new(&response).unwrap_or_default()
 }

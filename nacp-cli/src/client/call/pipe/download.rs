@@ -47,7 +47,7 @@ async fn fill(batch: &mut Vec<u8>, output: &mut Receiver<Payload>) -> Option<End
         match item.as_byte_string() {
             Some(bytes) => batch.extend_from_slice(&bytes),
             None => {
-                batch.extend_from_slice(harmless(format!("{}\n", Json::printed(item))).as_bytes())
+                batch.extend_from_slice(harmless(format!("{}\n", Json::answer(item))).as_bytes())
             }
         }
         if batch.len() >= stdio::CHUNK {

@@ -54,7 +54,7 @@ impl Progress {
     }
 
     pub(super) fn show(&self, item: &JobItem) {
-        let json = || harmless(Json::printed(&item.payload).to_string());
+        let json = || harmless(Json::answer(&item.payload).to_string());
         if item.is_part {
             self.note(&format!("part: {}", json()));
         } else if let Some(line) = &*self.line.borrow() {
