@@ -110,6 +110,7 @@ for (const [rule, first, same, other] of [
   ["bytes equal their numbers", Uint8Array.of(1, 2), [1, 2], [1, 258]],
   ["16 bytes equal their UUID", new Uint8Array(16).fill(0xab), "abababab-abab-abab-abab-abababababab", "ABABABAB-ABAB-ABAB-ABAB-ABABABABABAB"],
   ["a float of 32 bits equals its shortest decimal", Math.fround(0.1), 0.1, 0.100_000_001],
+  ["a float keeps its seventh digit", 2_500_000.75, 2_500_000.75, 2_500_000.8],
   ["a boolean key equals its text", { true: 1 }, new Map([[true, 1]]), { true: "1" }],
   ["a date equals its milliseconds", { at: 1_700_000_000_123 }, { at: new Date(1_700_000_000_123) }, { at: new Date(1_700_000_000_124) }],
   ["a date as a key equals the text of its milliseconds", { 5: 1 }, new Map([[new Date(5), 1]]), new Map([[new Date(5000), 1]])],

@@ -163,6 +163,15 @@ impl Payload {
         }
     }
 
+    /// Returns a value in serde's binary form, if that is a valid payload. Batches derive their keys from it, and hubs have stored those.
+    #[doc(hidden)]
+    pub fn identity<T: Serialize + ?Sized>(value: &T) -> Option<Self> {
+        match draft::as_bytes(value) {
+            Some(_) => Self::new(value).ok(),
+            None => payload_of(&Value::serialized(value).ok()?).ok(),
+        }
+    }
+
     /// Creates a byte string. Above 4 KiB it is sent without copying, unless
     /// [`as_cbor`](Self::as_cbor) or [`decode`](Self::decode) needs contiguous CBOR.
     ///

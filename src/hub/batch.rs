@@ -73,8 +73,9 @@ impl Submitter {
         key: Option<&str>,
         argument: &(impl Serialize + ?Sized),
     ) -> Result<Text, RequestError> {
-        self.push_raw(key, cooperate_on_error(Payload::new(argument)).await?)
-            .await
+        let payload = cooperate_on_error(Payload::new(argument)).await?;
+        let identity = key.is_none().then(|| Payload::identity(argument));
+        self.push_as(key, identity.flatten(), payload).await
     }
 
     /// As [`push`](Self::push), with an encoded argument.
@@ -83,10 +84,23 @@ impl Submitter {
         key: Option<&str>,
         argument: Payload,
     ) -> Result<Text, RequestError> {
+        self.push_as(key, None, argument).await
+    }
+
+    /// A key is derived from `identity` instead of the argument, if there is one.
+    async fn push_as(
+        &mut self,
+        key: Option<&str>,
+        identity: Option<Payload>,
+        argument: Payload,
+    ) -> Result<Text, RequestError> {
         cooperate().await;
         if self.upload.is_full(&argument) {
             self.flush().await?;
         }
+        let derived = identity.map(|it| self.upload.derive_key(&it)).transpose();
+        let derived = derived.map_err(Rejection::of)?;
+        let key = key.or(derived.as_deref());
         Ok(self.upload.push(key, argument).map_err(Rejection::of)?)
     }
 

@@ -15,6 +15,7 @@ use crate::database::Mode;
 in_each_topology! {
     repeating_a_submission_duplicates_no_job_and_replaces_no_failure,
     a_job_that_exists_joins_the_batch_with_its_argument,
+    a_derived_key_is_that_of_the_binary_form,
     a_full_queue_names_the_first_job_that_it_refuses,
     selections_and_results_cover_every_job_in_steps,
     each_job_needs_its_own_permission,
@@ -41,6 +42,15 @@ async fn submit(app: &NApp, batch: &str, lines: &[&str]) -> Result<SubmitReport,
         jobs.push(None, line).await?;
     }
     jobs.flush().await.cloned()
+}
+
+async fn a_derived_key_is_that_of_the_binary_form(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    let submitter = || caller.submitter("hub", "work", JobOptions::default());
+    let stored = submitter().push(None, &[1, 2, 3, 4]).await?;
+    let address = std::net::Ipv4Addr::new(1, 2, 3, 4);
+    assert_eq!(submitter().push(None, &address).await?, stored);
+    Ok(())
 }
 
 /// Returns how many jobs were applied, skipped and denied.

@@ -44,11 +44,11 @@ function describe(value) {
   if (isInteger(value)) return `x${BigInt(value).toString(16)}`;
   if (typeof value === "number") return String(shortest(value));
   if (typeof value !== "object") return String(value);
-  if (value instanceof Uint8Array) return `bytes(${sha256(value)})`;
+  if (value instanceof Uint8Array) return describeBytes(value);
   if (value instanceof Date) return describe(value.getTime());
   if (value instanceof Tagged) return `tag(${value.tag},${canonical(value.value)})`;
   if (value instanceof Set) return `set(${Array.from(value, canonical).sort()})`;
-  if (Array.isArray(value) && value.every((item) => typeof item === "number" && item === (item & 0xff))) return describe(Uint8Array.from(value));
+  if (Array.isArray(value) && value.every((item) => typeof item === "number" && item === (item & 0xff))) return describeBytes(value);
   if (Array.isArray(value)) return `[${value.map(canonical)}]`;
   const entries = value instanceof Map ? [...value] : Object.entries(value);
   const present = entries.filter(([, item]) => item !== null && item !== undefined);
@@ -56,15 +56,19 @@ function describe(value) {
 }
 
 /**
- * Returns the shortest decimal that identifies a float of 32 bits, and any other number as it is.
+ * Returns the decimal that identifies a float of 32 bits, and any other number as it is. With more digits, two numbers that people write,
+ * such as 2500000.75 and 2500000.8, would be equal.
  * @param {number} float
  */
 function shortest(float) {
   if (Math.fround(float) !== float) return float;
-  for (let digits = 1; ; digits++) {
-    const decimal = Number(float.toPrecision(digits));
-    if (Math.fround(decimal) === float) return decimal;
-  }
+  const decimal = Number(float.toPrecision(6));
+  return Math.fround(decimal) === float ? decimal : float;
+}
+
+/** @param {Uint8Array | number[]} bytes A hash of a few would cost far more than reading them. */
+function describeBytes(bytes) {
+  return `bytes(${bytes.length > MAX_INLINE ? `#${sha256(Uint8Array.from(bytes))}` : bytes.join()})`;
 }
 
 /**

@@ -170,7 +170,9 @@ impl<'a> Input<'a> {
             0xf9..=0xfb => {
                 let exact = self.number().filter(|it| it.fract() != 0.0)?;
                 let single = Some(exact as f32).filter(|it| f64::from(*it) == exact)?;
-                float(hash, single.to_string().parse().ok()?);
+                // With more digits, two doubles that people write, such as 2500000.75 and 2500000.8, would be equal.
+                let decimal: f64 = format!("{exact:.5e}").parse().ok()?;
+                float(hash, Some(decimal).filter(|it| *it as f32 == single)?);
             }
             _ => return None,
         }
@@ -328,6 +330,7 @@ mod tests {
             &["8201190100"],
             &["820120"],
             &["fb3fb999999999999a", "fa3dcccccd"],
+            &["fa4a189683"],
             &["50000000000000000000000000000000ab", &lower],
             &[&upper],
         ];

@@ -1,3 +1,5 @@
+use std::any::type_name;
+
 use ciborium::tag::Required;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
@@ -61,7 +63,8 @@ impl Serialize for EpochMillis {
 
 impl<'de> Deserialize<'de> for EpochMillis {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        if deserializer.is_human_readable() {
+        // The buffer of `serde_with` repeats what a payload says at a tag, but holds the number.
+        if deserializer.is_human_readable() || type_name::<D>().starts_with("serde_with::") {
             let millis = i64::deserialize(deserializer)?;
             read::count_millis();
             return Ok(Self(millis));

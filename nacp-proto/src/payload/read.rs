@@ -506,6 +506,14 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
                 .set(untagged_head(&mut ahead).map(|_| ahead.at()));
         }
         // JSON has no tags or byte strings. Reading a tagged date as a plain number would take its seconds for milliseconds.
-        self.pass == Pass::Readable && !matches!(self.scanner.rest(), [0x40..0x60 | 0xc0..0xe0, ..])
+        match self.scanner.rest() {
+            _ if self.pass != Pass::Readable => false,
+            [0x40..0x60 | 0xc0..0xe0, ..] => false,
+            [0x60..0x80, ..] => true,
+            _ => {
+                counts::count_doubt();
+                true
+            }
+        }
     }
 }

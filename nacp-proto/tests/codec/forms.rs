@@ -95,3 +95,28 @@ fn bytes_and_tags_are_preserved() {
     let tagged = Payload::from_cbor(vec![0xc9, 0x41, 1]).unwrap();
     assert_eq!(Payload::new(&tagged), Ok(tagged));
 }
+
+#[test]
+fn a_type_that_discards_errors_reads_both_forms() {
+    /// Text if readable and otherwise a number, as a set of flags is.
+    #[derive(Debug, PartialEq)]
+    struct Lenient(Option<u8>);
+
+    impl<'de> Deserialize<'de> for Lenient {
+        fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            Ok(Self(match from.is_human_readable() {
+                true => String::deserialize(from)
+                    .ok()
+                    .and_then(|it| it.parse().ok()),
+                false => u8::deserialize(from).ok(),
+            }))
+        }
+    }
+    for (sent, read) in [
+        (json!("7"), Some(7)),
+        (json!(7), Some(7)),
+        (json!(true), None),
+    ] {
+        assert_eq!(Payload::new(&sent).unwrap().decode(), Ok(Lenient(read)));
+    }
+}

@@ -119,7 +119,9 @@ impl Upload {
         Ok(key)
     }
 
-    fn derive_key(&mut self, argument: &Payload) -> Result<Text, Answer> {
+    /// Returns the key that [`push`](Self::push) would derive, and counts the argument.
+    #[doc(hidden)]
+    pub fn derive_key(&mut self, argument: &Payload) -> Result<Text, Answer> {
         if self.seen.len() == MAX_DERIVED {
             let error = format!("at most {MAX_DERIVED} jobs without keys can be submitted at once");
             return Err(Answer::rejected(&error));

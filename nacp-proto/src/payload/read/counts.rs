@@ -13,6 +13,8 @@ pub(super) struct Counts {
     pub(super) addresses: u32,
     /// Errors for positive integers that travel as floats, from a visitor that may take them as signed.
     pub(super) wide_integers: u32,
+    /// Items other than text whose type was told that they are readable. They may be in the binary form.
+    pub(super) doubts: u32,
     /// Dates that serde's buffer has been given as milliseconds.
     pub(super) dates: u32,
     /// Numbers that an `EpochMillis` has taken.
@@ -22,7 +24,7 @@ pub(super) struct Counts {
 thread_local! {
     /// serde gives neither the code that creates an error nor a type behind its buffer access to the reader.
     static COUNTS: Cell<Counts> = const {
-        Cell::new(Counts { errors: 0, addresses: 0, wide_integers: 0, dates: 0, millis: 0 })
+        Cell::new(Counts { errors: 0, addresses: 0, wide_integers: 0, doubts: 0, dates: 0, millis: 0 })
     };
 }
 
@@ -38,6 +40,7 @@ impl Counts {
             errors: now.errors.wrapping_sub(before.errors),
             addresses: now.addresses.wrapping_sub(before.addresses),
             wide_integers: now.wide_integers.wrapping_sub(before.wide_integers),
+            doubts: now.doubts.wrapping_sub(before.doubts),
             dates: now.dates.wrapping_sub(before.dates),
             millis: now.millis.wrapping_sub(before.millis),
         }
@@ -59,6 +62,10 @@ pub(super) fn count_error(message: &str) {
     } else if refusal::may_want_signed(message) {
         count(|it| &mut it.wide_integers);
     }
+}
+
+pub(super) fn count_doubt() {
+    count(|it| &mut it.doubts);
 }
 
 pub(super) fn count_date() {

@@ -117,12 +117,23 @@ pub(super) fn recover(
 /// Reads a type again if its value comes from a pass that has discarded an error, which another presentation would have avoided.
 pub(super) fn verify(cbor: &[u8], target: &mut dyn Target) {
     let [kept, _] = target.counts();
+    if kept.errors > 0 && kept.doubts > 0 && needs_binary(cbor, target) {
+        target.keep();
+    }
+    let [kept, _] = target.counts();
     if (kept.wide_integers > 0 && needs_signed(cbor, target))
         || (kept.addresses > 0 && run(cbor, Pass::Translating, None, target).is_ok())
         || (kept.errors > 0 && kept.dates > 0 && needs_dates_as_text(cbor, target))
     {
         target.keep();
     }
+}
+
+/// Reads the binary form, and returns whether that avoids an error.
+fn needs_binary(cbor: &[u8], target: &mut dyn Target) -> bool {
+    let is_read = run(cbor, Pass::Binary, None, target).is_ok();
+    let [readable, binary] = target.counts();
+    is_read && binary.errors < readable.errors
 }
 
 /// Reads the dates in serde's buffer as text, and returns whether that avoids an error without taking one from an `EpochMillis`.

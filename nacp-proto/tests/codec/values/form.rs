@@ -20,8 +20,7 @@ impl Form {
         let current = Payload::new(value)?;
         match self {
             Self::Current => Ok(current),
-            Self::Binary => Payload::new(&Value::serialized(value).unwrap())
-                .or_else(|_| Self::Quoted.encode(value)),
+            Self::Binary => Payload::identity(value).map_or_else(|| Self::Quoted.encode(value), Ok),
             Self::Quoted => Payload::new(&quoted(current.to_value().unwrap())),
         }
     }
