@@ -7,7 +7,7 @@ use std::process::Command;
 
 use nacp::schemars::{self, JsonSchema};
 use nacp::serving::with_schema;
-use nacp::{AbilityContext, HandlerError, Handlers, JobContext, NApp, Payload};
+use nacp::{AbilityContext, HandlerError, Handlers, JobContext, NApp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
