@@ -39,7 +39,6 @@ macro_rules! takes {
 
 takes!(original: count: u32);
 takes!(optional: count: u32, note: Option<u32>);
-takes!(omitted: count: u32, #[serde(skip_serializing_if = "Option::is_none")] note: Option<u32>);
 takes!(defaulted: count: u32, #[serde(default)] gift: bool);
 takes!(required: count: u32, gift: bool);
 takes!(wider: count: u64);
@@ -462,17 +461,16 @@ async fn an_alias_serves_old_clients_but_not_old_servers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_parameter_changes_the_argument_of_a_keyed_job_unless_it_is_omitted() {
-    let client = Client::local(omitted::server()).await.unwrap();
+async fn a_new_parameter_changes_the_argument_of_a_keyed_job_unless_it_is_none() {
+    let client = Client::local(optional::server()).await.unwrap();
     let old = original::ShopClient::from(client.clone());
     assert_eq!(old.pack(2).key("k").await.unwrap(), "(2, None)");
-    let new = optional::ShopClient::from(client.clone());
-    let result = new.pack(2, None).key("k").await;
+    let new = optional::ShopClient::from(client);
+    let result = new.pack(2, Some(1)).key("k").await;
     assert!(
         matches!(&result, Err(CallError::Request(it @ RequestError::Refused(_))) if it.why() == Some("key-in-use")),
         "{result:?}"
     );
-    let new = omitted::ShopClient::from(client);
     assert_eq!(new.pack(2, None).key("k").await.unwrap(), "(2, None)");
 }
 

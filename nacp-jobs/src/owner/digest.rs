@@ -2,11 +2,14 @@
 //!
 //! Digests are stored with outcomes and batches derive keys from them, so both canonical forms are part of the record format.
 
+use std::net::{IpAddr, SocketAddr};
+
 use ciborium_ll::{Decoder, Header, simple, tag};
 use nacp_proto::{EpochMillis, Payload};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 /// The tag with which JavaScript encoders mark a `Uint8Array`.
 const UINT8_ARRAY: u64 = 64;
@@ -34,6 +37,16 @@ impl Digest {
             payload.as_cbor()
         };
         Self::with(cbor, Equality::AnyLanguage)
+    }
+
+    /// Returns whether this stored digest is that of an argument in a record of 0.2.7, or in one that a caller of 0.2.7 has caused.
+    pub(crate) fn is_earlier_form_of(self, argument: &Payload) -> bool {
+        let matches = |cbor: Vec<u8>| {
+            [Equality::Exact, Equality::AnyLanguage]
+                .into_iter()
+                .any(|it| Self::with(&cbor, it) == self)
+        };
+        self == Self::of(argument) || with_binary_forms(argument.as_cbor()).is_some_and(matches)
     }
 
     fn with(cbor: &[u8], equality: Equality) -> Self {
@@ -236,6 +249,35 @@ impl<'a> Input<'a> {
     }
 }
 
+/// Replaces each text that spells a UUID or an address with serde's binary form of that, which Rust has sent up to 0.2.7.
+fn with_binary_forms(cbor: &[u8]) -> Option<Vec<u8>> {
+    let (mut input, mut out) = (Input(cbor, Equality::Exact), Vec::new());
+    while let start @ [_, ..] = input.0 {
+        let (header, mut binary) = (input.header()?, None);
+        if let Header::Text(Some(len)) | Header::Bytes(Some(len)) = header {
+            let content = str::from_utf8(input.0.split_off(..len)?).ok();
+            binary = content
+                .filter(|_| matches!(header, Header::Text(_)))
+                .and_then(binary_form);
+        }
+        let unchanged = &start[..start.len() - input.0.len()];
+        out.extend_from_slice(binary.as_ref().map_or(unchanged, Payload::as_cbor));
+    }
+    Some(out)
+}
+
+fn binary_form(text: &str) -> Option<Payload> {
+    if let Ok(uuid) = text.parse::<Hyphenated>() {
+        return Some(Payload::byte_string(Vec::from(
+            uuid.into_uuid().into_bytes(),
+        )));
+    }
+    match text.parse::<IpAddr>() {
+        Ok(ip) => Payload::identity(&ip),
+        Err(_) => Payload::identity(&text.parse::<SocketAddr>().ok()?),
+    }
+}
+
 fn field(hash: &mut Sha256, kind: u8, bytes: &[u8]) {
     hash.update([kind]);
     hash.update((bytes.len() as u64).to_be_bytes());
@@ -339,6 +381,20 @@ mod tests {
                 let payload = Payload::from_received(hex::decode(cbor).unwrap()).unwrap();
                 assert_eq!(Digest::of_any_language(&payload), of(same[0]), "{cbor}");
             }
+        }
+    }
+
+    #[test]
+    fn a_digest_of_the_binary_form_matches_only_the_same_value() {
+        let value = |port| {
+            let socket = SocketAddr::from(([1, 2, 3, 4], port));
+            (socket, socket.ip(), None::<u8>, "text")
+        };
+        let binary = Payload::identity(&value(1)).unwrap();
+        for stored in [Digest::of(&binary), Digest::of_any_language(&binary)] {
+            let matches =
+                [1, 2].map(|port| stored.is_earlier_form_of(&Payload::new(&value(port)).unwrap()));
+            assert_eq!(matches, [true, false]);
         }
     }
 

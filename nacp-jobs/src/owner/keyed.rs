@@ -118,10 +118,9 @@ impl Keyed {
         })
     }
 
-    /// Records up to 0.2.7 hold the exact digest.
     pub(crate) fn differs_from(&self, digest: Option<Digest>) -> bool {
-        self.digest
-            .zip(digest)
-            .is_some_and(|(ours, theirs)| ours != theirs && Digest::of(&self.argument) != theirs)
+        self.digest.zip(digest).is_some_and(|(ours, theirs)| {
+            ours != theirs && !theirs.is_earlier_form_of(&self.argument)
+        })
     }
 }
