@@ -220,9 +220,15 @@ export function lastingCause(error) {
 export class ProxyDenial extends Error {}
 
 /**
+ * @typedef {object} Conversion
+ * @property {(value: unknown) => unknown} sent Applied to a request's argument, its items and its signals.
+ * @property {(value: unknown) => unknown} received Applied to its result, its progress updates, its items and its handler's error.
+ */
+
+/**
  * Converts the value of a handler's own error, if it is one.
  * @param {unknown} error
- * @param {{ received(value: unknown): unknown }} [conversion]
+ * @param {Conversion} [conversion]
  */
 export function convertValue(error, conversion) {
   if (conversion && error instanceof RequestError && error.value !== undefined) error.value = conversion.received(error.value);

@@ -26,7 +26,7 @@ import { keepUnproxied } from "../base/unproxied.js";
 
 /**
  * @typedef {object} InternalOptions
- * @property {import("../link/link.js").Conversion} [convert]
+ * @property {import("../base/error.js").Conversion} [convert]
  * @property {boolean} [isNeverHeld] A watch or a resumed download repeats its requests itself.
  * @property {number} [login]
  */

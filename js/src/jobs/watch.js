@@ -45,7 +45,7 @@ export class Watch {
    * @param {import("./streamjob.js").Link & ObservedLink} link
    * @param {string} name
    * @param {unknown} argument
-   * @param {WatchOptions & { convert?: import("../link/link.js").Conversion }} options
+   * @param {WatchOptions & { convert?: import("../base/error.js").Conversion }} options
    */
   constructor(link, name, argument, { timeout, headers, signal, keepTrying, convert }) {
     this.name = name;
@@ -135,7 +135,7 @@ export class Watch {
   /**
    * @param {unknown} givenArgument
    * @param {WatchOptions["headers"]} headers
-   * @param {import("../link/link.js").Conversion} [convert]
+   * @param {import("../base/error.js").Conversion} [convert]
    */
   async #follow(givenArgument, headers, convert) {
     // The caller may change the argument before a later attempt.
@@ -159,7 +159,7 @@ export class Watch {
    * Opens one stream, and drains it. Resolves only once the watch has ended.
    * @param {Encoded} argument
    * @param {WatchOptions["headers"]} source
-   * @param {import("../link/link.js").Conversion} [convert]
+   * @param {import("../base/error.js").Conversion} [convert]
    */
   async #attempt(argument, source, convert) {
     this.#reopening.handleAttempt(performance.now());

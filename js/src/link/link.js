@@ -57,13 +57,7 @@ const SILENCES = new Set(["ack-timeout", "heartbeat-timeout"]);
 const REPEATABLE = /^NApp\.(add|batches|enqueue|find|health|history|introduce|jobs|locate|log|members|pause|queues|results)$/;
 /** The option by which a request belongs to an earlier login. */
 const LOGIN = Symbol("login");
-/**
- * @typedef {object} Conversion
- * @property {(value: unknown) => unknown} sent Applied to a request's argument, its items and its signals.
- * @property {(value: unknown) => unknown} received Applied to its result, its progress updates, its items and its handler's error.
- */
-
-/** The option with a `Conversion`. */
+/** The option with a `Conversion`, which `error.js` describes. */
 export const CONVERT = Symbol("convert");
 
 /**
