@@ -2,11 +2,12 @@
 
 import dataclasses
 import enum
+import functools
 import json
 import os
 import sys
 from collections import deque
-from collections.abc import Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -17,6 +18,7 @@ from ._strings import form_of
 MAX_DEPTH = 126
 
 _DATE, _BIG_POSITIVE, _BIG_NEGATIVE, _EMBEDDED_JSON = 1, 2, 3, 262
+_UNCHANGED = (type(None), bool, float, bytes)
 _EPOCH = datetime.fromtimestamp(0, timezone.utc)
 
 #: What a call without an argument sends.
@@ -65,10 +67,18 @@ def _plain(value: Any, depth: int, in_model: bool) -> object:
     """Returns the same value in the built-in types."""
     if depth < 0:
         raise Misfit("it is nested too deeply, or contains itself")
-    if value is None or type(value) in (bool, float, bytes):
+    kind: type = type(value)
+    if kind in _UNCHANGED or (kind is str and value.isascii()):
         return value
+    if kind is int:
+        return _integer(value)
+    if (names := _field_names(kind)) is not None:
+        fields = [(name, getattr(value, name)) for name in names]
+        return dict(zip(names, _each(fields, ".{}".format, depth, in_model), strict=True))
     if isinstance(value, enum.Enum):
         return _plain(value.value, depth - 1, in_model)
+    if isinstance(value, list | tuple):
+        return _each(enumerate(value), "[{}]".format, depth, in_model)
     if isinstance(value, str):
         return _text(value)
     if isinstance(value, int):
@@ -78,16 +88,32 @@ def _plain(value: Any, depth: int, in_model: bool) -> object:
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
     if isinstance(value, Mapping):
-        items = {_key(key, in_model): _inner(item, item_step(key), depth, in_model) for key, item in value.items()}
+        keys = [_key(key, in_model) for key in value]
+        items = dict(zip(keys, _each(value.items(), item_step, depth, in_model), strict=True))
         if len(items) < len(value):
             raise Misfit("two of its keys would be sent as the same one")
         return items
-    if isinstance(value, list | tuple):
-        return [_inner(item, f"[{index}]", depth, in_model) for index, item in enumerate(value)]
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        names = (field.name for field in dataclasses.fields(value))
-        return {name: _inner(getattr(value, name), f".{name}", depth, in_model) for name in names}
     return _other(value, depth, in_model)
+
+
+def _each(entries: Iterable[tuple[Any, Any]], step: Callable[[Any], str], depth: int, in_model: bool) -> list[object]:
+    """Converts the values of a container. `step` spells a key, which only an error needs."""
+    values = []
+    for key, value in entries:
+        try:
+            values.append(_plain(value, depth - 1, in_model))
+        except Misfit as misfit:
+            raise misfit.within(step(key)) from None
+    return values
+
+
+@functools.lru_cache(maxsize=256)
+def _field_names(cls: type) -> tuple[str, ...] | None:
+    """Returns `None` unless this is a dataclass that is not also one of the types with a form of their own."""
+    has_own_form = issubclass(cls, enum.Enum | str | int | float | bytes | bytearray | Mapping | list | tuple)
+    if has_own_form or not dataclasses.is_dataclass(cls):
+        return None
+    return tuple(field.name for field in dataclasses.fields(cls))
 
 
 def _other(value: Any, depth: int, in_model: bool) -> object:
@@ -105,7 +131,7 @@ def _other(value: Any, depth: int, in_model: bool) -> object:
     if hasattr(value, "get_secret_value"):
         raise Misfit("a secret would be stored and shown in the clear; send get_secret_value() if that is intended")
     if isinstance(value, set | frozenset):
-        return _sorted([_inner(_member(item, in_model), "{…}", depth, in_model) for item in value])
+        return _sorted(_each((("{…}", _member(item, in_model)) for item in value), str, depth, in_model))
     if in_model:
         try:
             return _plain(sys.modules["pydantic_core"].to_jsonable_python(value), depth, in_model=False)
@@ -159,15 +185,8 @@ def _has_symmetric_aliases(value: Any, model: type[Any], depth: int) -> bool:
     return all(_has_symmetric_aliases(item, model, depth - 1) for item in items)
 
 
-def _inner(value: object, step: str, depth: int, in_model: bool) -> object:
-    try:
-        return _plain(value, depth - 1, in_model)
-    except Misfit as misfit:
-        raise misfit.within(step) from None
-
-
 def _key(key: object, in_model: bool) -> object:
-    plain = _inner(key, item_step(key), 3, in_model)
+    [plain] = _each([(key, key)], item_step, 3, in_model)
     if plain is None or isinstance(plain, str | int | float):
         return plain
     raise Misfit(f"a key must be a string or a number, not {type(key).__qualname__}").within(item_step(key))
