@@ -43,7 +43,9 @@ pub(crate) fn escaped(text: impl AsRef<str>) -> String {
 /// Text with what JSON leaves as it is and a terminal does not: control characters beyond ASCII, and
 /// those that turn text around. They come out as JSON would escape them.
 pub(crate) fn harmless(text: String) -> String {
-    if !text.contains(is_harmful) {
+    // Searching for a byte is many times faster than decoding each character.
+    let may_be_harmful = HARMFUL_STARTS.iter().any(|it| text.as_bytes().contains(it));
+    if !may_be_harmful || !text.contains(is_harmful) {
         return text;
     }
     replaced(&text, is_harmful)
@@ -66,6 +68,9 @@ fn replaced(text: &str, is_replaced: fn(char) -> bool) -> String {
     }
     safe
 }
+
+/// The first bytes of all harmful characters.
+const HARMFUL_STARTS: [u8; 4] = [0x7f, 0xc2, 0xd8, 0xe2];
 
 const fn is_harmful(character: char) -> bool {
     matches!(
@@ -121,5 +126,15 @@ mod tests {
             r"\u{202e}evil\u{7f}\u{9b}"
         );
         assert_eq!(escaped("Zürich's \"名前\""), "Zürich's \"名前\"");
+    }
+
+    #[test]
+    fn every_harmful_character_is_escaped() {
+        for character in (char::MIN..=char::MAX).filter(|it| is_harmful(*it)) {
+            assert_eq!(
+                harmless(character.into()),
+                format!("\\u{:04x}", u32::from(character))
+            );
+        }
     }
 }

@@ -6,6 +6,8 @@ mod seen;
 mod session;
 mod stranger;
 
-pub(crate) use plan::{CONNECT_TIMEOUT, DefaultId, Plan, wait_until};
+#[cfg(feature = "server")]
+pub(crate) use plan::DefaultId;
+pub(crate) use plan::{CONNECT_TIMEOUT, Plan, wait_until};
 pub(crate) use seen::Seen;
 pub(crate) use session::{Session, not_subscribed, part};

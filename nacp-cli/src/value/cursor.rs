@@ -60,28 +60,6 @@ impl<'a> Cursor<'a> {
         Some(taken)
     }
 
-    /// Skips one item. The depth limit of payloads bounds the recursion.
-    pub(super) fn skip(&self) -> Option<()> {
-        match self.header()? {
-            Header::Bytes(length) | Header::Text(length) => drop(self.string(length)?),
-            Header::Tag(_) => self.skip()?,
-            Header::Array(mut left) => {
-                while self.has_next(&mut left) {
-                    self.skip()?;
-                }
-            }
-            Header::Map(mut left) => {
-                while self.has_next(&mut left) {
-                    self.skip()?;
-                    self.skip()?;
-                }
-            }
-            Header::Positive(_) | Header::Negative(_) | Header::Float(_) | Header::Simple(_) => {}
-            Header::Break => return None,
-        }
-        Some(())
-    }
-
     /// Returns whether `is_key` accepts each key of the map whose header has just been read.
     pub(super) fn has_only_keys(
         &self,
@@ -90,27 +68,36 @@ impl<'a> Cursor<'a> {
     ) -> bool {
         let ahead = self.clone();
         while ahead.has_next(&mut left) {
-            if !is_key(&ahead.clone()) || ahead.skip().and_then(|()| ahead.skip()).is_none() {
+            if !is_key(&ahead.clone()) || ahead.survey().and_then(|_| ahead.survey()).is_none() {
                 return false;
             }
         }
         true
     }
 
-    /// Returns whether all text is UTF-8 and all simple values are assigned.
-    pub(super) fn is_readable(&self) -> bool {
-        let ahead = self.clone();
-        std::iter::from_fn(|| ahead.header()).all(|header| {
-            if let Header::Bytes(length) = header {
-                ahead.string(length).is_some()
-            } else if let Header::Text(length) = header {
-                let text = ahead.string(length);
-                text.is_some_and(|text| str::from_utf8(&text).is_ok())
-            } else if let Header::Simple(value) = header {
-                (simple::FALSE..=simple::UNDEFINED).contains(&value)
-            } else {
-                true
+    /// Skips one item, and returns whether all keys in it are text. Returns `None` unless all text is UTF-8 and all simple values are assigned.
+    /// The depth limit of payloads bounds the recursion.
+    pub(super) fn survey(&self) -> Option<bool> {
+        let mut has_text_keys = true;
+        match self.header()? {
+            Header::Bytes(length) => drop(self.string(length)?),
+            Header::Text(length) => _ = str::from_utf8(&self.string(length)?).ok()?,
+            Header::Tag(_) => has_text_keys = self.survey()?,
+            Header::Array(mut left) => {
+                while self.has_next(&mut left) {
+                    has_text_keys &= self.survey()?;
+                }
             }
-        })
+            Header::Map(mut left) => {
+                while self.has_next(&mut left) {
+                    let is_text = matches!(self.0.get(), [0x60..0x80, ..]);
+                    has_text_keys &= is_text & self.survey()? & self.survey()?;
+                }
+            }
+            Header::Positive(_) | Header::Negative(_) | Header::Float(_) => {}
+            Header::Simple(simple::FALSE..=simple::UNDEFINED) => {}
+            Header::Simple(_) | Header::Break => return None,
+        }
+        Some(has_text_keys)
     }
 }

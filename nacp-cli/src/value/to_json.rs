@@ -99,11 +99,16 @@ struct Whole<'a>(&'a [u8], Style);
 impl Serialize for Whole<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let cursor = Cursor::new(self.0);
-        if !cursor.is_readable() {
+        let Some(has_text_keys) = cursor.clone().survey() else {
             return unreadable(self.0).serialize(serializer);
-        }
+        };
         let style = self.1;
-        Next { cursor, style }.serialize(serializer)
+        Next {
+            cursor,
+            style,
+            has_text_keys,
+        }
+        .serialize(serializer)
     }
 }
 
@@ -111,6 +116,8 @@ impl Serialize for Whole<'_> {
 struct Next<'a> {
     cursor: Cursor<'a>,
     style: Style,
+    /// Whether that is so throughout the payload, so that no map needs a look ahead.
+    has_text_keys: bool,
 }
 
 impl Serialize for Next<'_> {
@@ -127,9 +134,8 @@ impl Serialize for Next<'_> {
             Header::Simple(simple::FALSE) => serializer.serialize_bool(false),
             Header::Simple(simple::TRUE) => serializer.serialize_bool(true),
             Header::Simple(_) => serializer.serialize_unit(),
-            Header::Text(length) => {
-                serializer.serialize_str(&String::from_utf8_lossy(&string(length)?))
-            }
+            Header::Text(length) => serializer
+                .serialize_str(str::from_utf8(&string(length)?).map_err(S::Error::custom)?),
             Header::Bytes(length) => {
                 serializer.collect_map([("$bytes", hex::encode(string(length)?))])
             }
@@ -157,7 +163,7 @@ impl Next<'_> {
             _ => false,
         };
         // `serde_json` quotes such a key.
-        if !self.cursor.has_only_keys(left, is_key) {
+        if !self.has_text_keys && !self.cursor.has_only_keys(left, is_key) {
             return serializer.collect_map([("$map", Elements(&self.cursor, left, (self, self)))]);
         }
         let mut map = serializer.serialize_map(left)?;
