@@ -3,12 +3,8 @@
 import argparse
 import contextlib
 import functools
-import os
-import socket
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
 import uuid
 from collections import defaultdict, deque
@@ -17,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import celery_echo
+from processes import running, server
 
 import nacp
 
@@ -25,35 +22,6 @@ PROCESSES = 3
 
 #: Submits a job, and returns the function that waits for its result.
 Submit = Callable[[], Callable[[], object]]
-
-
-@contextlib.contextmanager
-def running(*command: object, **env: str) -> Iterator[None]:
-    process = subprocess.Popen(
-        [str(word) for word in command],
-        cwd=Path(__file__).parent,
-        env={**os.environ, **env},
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-    )
-    try:
-        yield
-    finally:
-        process.terminate()
-        process.wait()
-
-
-@contextlib.contextmanager
-def server(command: Callable[[int, str], list[object]]) -> Iterator[int]:
-    """Runs the command for a free port and an empty folder, and returns that port once it is open."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    with tempfile.TemporaryDirectory() as folder, running(*command(port, folder)):
-        for _ in range(600):
-            with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port)):
-                break
-            time.sleep(0.05)
-        yield port
 
 
 @contextlib.contextmanager
