@@ -82,7 +82,7 @@ const fn is_harmful(character: char) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{escaped, harmless};
+    use super::{escaped, harmless, is_harmful};
 
     #[test]
     fn what_json_leaves_as_it_is_does_not_reach_a_terminal() {
