@@ -254,11 +254,11 @@ fn with_binary_forms(cbor: &[u8]) -> Option<Vec<u8>> {
     let (mut input, mut out) = (Input(cbor, Equality::Exact), Vec::new());
     while let start @ [_, ..] = input.0 {
         let (header, mut binary) = (input.header()?, None);
-        if let Header::Text(Some(len)) | Header::Bytes(Some(len)) = header {
-            let content = str::from_utf8(input.0.split_off(..len)?).ok();
-            binary = content
-                .filter(|_| matches!(header, Header::Text(_)))
-                .and_then(binary_form);
+        if let Header::Text(Some(len)) = header {
+            let text = str::from_utf8(input.0.split_off(..len)?);
+            binary = text.ok().and_then(binary_form);
+        } else if let Header::Bytes(Some(len)) = header {
+            input.0.split_off(..len)?;
         }
         let unchanged = &start[..start.len() - input.0.len()];
         out.extend_from_slice(binary.as_ref().map_or(unchanged, Payload::as_cbor));
