@@ -116,7 +116,7 @@ impl Serialize for Whole<'_> {
 struct Next<'a> {
     cursor: Cursor<'a>,
     style: Style,
-    /// Whether that is so throughout the payload, so that no map needs a look ahead.
+    /// Whether all keys in the payload are text, so that no map needs a look ahead.
     has_text_keys: bool,
 }
 
