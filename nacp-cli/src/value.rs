@@ -177,7 +177,10 @@ mod tests {
                 r#"{"$map":[[{"$tag":1,"value":7},{"$tag":1,"value":-1.5}]]}"#,
                 r#"{"7000":-1500}"#,
             ),
-            (r#"{"$map":[[null,1]]}"#, r#"{"$map":[[null,1]]}"#),
+            (
+                r#"{"$map":[[1,{"$map":[[2,{}],[null,{"$map":[[3,4]]}]]}]]}"#,
+                r#"{"1":{"$map":[[2,{}],[null,{"3":4}]]}}"#,
+            ),
             (r#"{"$tag":1,"value":"a"}"#, r#"{"$tag":1,"value":"a"}"#),
         ] {
             assert_eq!(Json::answer(&payload(sent).unwrap()).to_string(), answer);

@@ -14,6 +14,11 @@ impl<'a> Cursor<'a> {
         Self(Cell::new(cbor))
     }
 
+    /// Returns the distance from the end.
+    pub(super) const fn position(&self) -> usize {
+        self.0.get().len()
+    }
+
     /// Continues where a clone has stopped.
     pub(super) fn advance_to(&self, ahead: &Self) {
         self.0.set(ahead.0.get());
@@ -60,44 +65,34 @@ impl<'a> Cursor<'a> {
         Some(taken)
     }
 
-    /// Returns whether `is_key` accepts each key of the map whose header has just been read.
-    pub(super) fn has_only_keys(
-        &self,
-        mut left: Option<usize>,
-        is_key: impl Fn(&Self) -> bool,
-    ) -> bool {
-        let ahead = self.clone();
-        while ahead.has_next(&mut left) {
-            if !is_key(&ahead.clone()) || ahead.survey().and_then(|_| ahead.survey()).is_none() {
-                return false;
-            }
-        }
-        true
-    }
-
-    /// Skips one item, and returns whether all keys in it are text. Returns `None` unless all text is UTF-8 and all simple values are assigned.
-    /// The depth limit of payloads bounds the recursion.
-    pub(super) fn survey(&self) -> Option<bool> {
-        let mut has_text_keys = true;
+    /// Skips one item. Returns `None` unless all text in it is UTF-8 and all simple values are assigned.
+    ///
+    /// For each key that is not text, it passes the [position](Self::position) behind its map's header and a cursor at the key. The
+    /// depth limit of payloads bounds the recursion.
+    pub(super) fn survey(&self, other_key: &mut impl FnMut(usize, Self)) -> Option<()> {
         match self.header()? {
             Header::Bytes(length) => drop(self.string(length)?),
             Header::Text(length) => _ = str::from_utf8(&self.string(length)?).ok()?,
-            Header::Tag(_) => has_text_keys = self.survey()?,
+            Header::Tag(_) => self.survey(other_key)?,
             Header::Array(mut left) => {
                 while self.has_next(&mut left) {
-                    has_text_keys &= self.survey()?;
+                    self.survey(other_key)?;
                 }
             }
             Header::Map(mut left) => {
+                let map = self.position();
                 while self.has_next(&mut left) {
-                    let is_text = matches!(self.0.get(), [0x60..0x80, ..]);
-                    has_text_keys &= is_text & self.survey()? & self.survey()?;
+                    if !matches!(self.0.get(), [0x60..0x80, ..]) {
+                        other_key(map, self.clone());
+                    }
+                    self.survey(other_key)?;
+                    self.survey(other_key)?;
                 }
             }
             Header::Positive(_) | Header::Negative(_) | Header::Float(_) => {}
             Header::Simple(simple::FALSE..=simple::UNDEFINED) => {}
             Header::Simple(_) | Header::Break => return None,
         }
-        Some(has_text_keys)
+        Some(())
     }
 }

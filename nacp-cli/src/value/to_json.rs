@@ -1,5 +1,6 @@
 //! CBOR as JSON.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use ciborium_ll::{Header, simple};
@@ -98,15 +99,19 @@ struct Whole<'a>(&'a [u8], Style);
 
 impl Serialize for Whole<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let cursor = Cursor::new(self.0);
-        let Some(has_text_keys) = cursor.clone().survey() else {
+        let (cursor, style, mut pair_lists) = (Cursor::new(self.0), self.1, BTreeSet::new());
+        let survey = cursor.clone().survey(&mut |map, key| {
+            if style != Style::Answer || !is_quotable(&key) {
+                pair_lists.insert(map);
+            }
+        });
+        if survey.is_none() {
             return unreadable(self.0).serialize(serializer);
-        };
-        let style = self.1;
+        }
         Next {
             cursor,
             style,
-            has_text_keys,
+            pair_lists,
         }
         .serialize(serializer)
     }
@@ -116,8 +121,8 @@ impl Serialize for Whole<'_> {
 struct Next<'a> {
     cursor: Cursor<'a>,
     style: Style,
-    /// Whether all keys in the payload are text, so that no map needs a look ahead.
-    has_text_keys: bool,
+    /// The positions of the maps that are written as `$map`. A look ahead at each map would read a value once for each level above it.
+    pair_lists: BTreeSet<usize>,
 }
 
 impl Serialize for Next<'_> {
@@ -153,17 +158,7 @@ impl Next<'_> {
         mut left: Option<usize>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        let is_key = |key: &Cursor<'_>| match key.header() {
-            Some(Header::Text(_)) => true,
-            _ if self.style != Style::Answer => false,
-            Some(Header::Positive(_) | Header::Simple(simple::FALSE | simple::TRUE)) => true,
-            Some(Header::Negative(inverse)) => i64::try_from(inverse).is_ok(),
-            Some(Header::Float(float)) => float.is_finite(),
-            Some(Header::Tag(DATE)) => millis(key).is_some(),
-            _ => false,
-        };
-        // `serde_json` quotes such a key.
-        if !self.has_text_keys && !self.cursor.has_only_keys(left, is_key) {
+        if self.pair_lists.contains(&self.cursor.position()) {
             return serializer.collect_map([("$map", Elements(&self.cursor, left, (self, self)))]);
         }
         let mut map = serializer.serialize_map(left)?;
@@ -206,6 +201,17 @@ impl Next<'_> {
         }
         let digits = RawValue::from_string(integer.to_string());
         digits.map_err(S::Error::custom)?.serialize(serializer)
+    }
+}
+
+/// Returns whether `serde_json` can turn a key that is not text into text.
+fn is_quotable(key: &Cursor<'_>) -> bool {
+    match key.header() {
+        Some(Header::Positive(_) | Header::Simple(simple::FALSE | simple::TRUE)) => true,
+        Some(Header::Negative(inverse)) => i64::try_from(inverse).is_ok(),
+        Some(Header::Float(float)) => float.is_finite(),
+        Some(Header::Tag(DATE)) => millis(key).is_some(),
+        _ => false,
     }
 }
 
