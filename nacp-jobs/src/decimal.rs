@@ -1,10 +1,15 @@
-//! Decides whether a float carries a decimal number that somebody has written (specification, 21.2.2).
+//! Decides what a JSON number stands for, over HTTP and in the CLI (specification, 21.2.2).
 
 /// A normal float keeps so many digits of any decimal.
 const SAFE_DIGITS: usize = f64::DIGITS as usize;
 
 /// The longest exact expansion of a float.
 const MAX_DIGITS: usize = 767;
+
+/// Returns whether the JSON number `text` is an integer, which stays exact. Only a float can keep the sign of `-0`.
+pub fn is_integer(text: &str) -> bool {
+    text != "-0" && !text.contains(['.', 'e', 'E'])
+}
 
 /// Returns whether `float`, the nearest to the JSON number `text`, is less than one unit of its last nonzero digit away from it.
 ///

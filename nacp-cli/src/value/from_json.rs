@@ -2,14 +2,15 @@
 //!
 //! Each container is split into the texts of its elements, so a number is still seen as it was written. The `arbitrary_precision`
 //! and `preserve_order` features of `serde_json` are not an option: they change every `serde_json::Value` in the build.
+//!
+//! HTTP's reader makes a single pass instead, which cannot look ahead to tell a form such as `$bytes` from an ordinary object.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use ciborium_ll::tag::BIGPOS;
 use ciborium_ll::{Encoder, Header, simple};
 use nacp::internal::decimal;
-use nacp::proto::{Payload, PayloadError};
+use nacp::proto::{Draft, Payload, PayloadError};
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
@@ -22,9 +23,6 @@ type Result<T = ()> = std::result::Result<T, ValueError>;
 
 /// The limit of a payload, which also bounds the recursion here.
 const MAX_DEPTH: usize = 126;
-
-/// The initial byte of a 64-bit float.
-const DOUBLE: u8 = 0xfb;
 
 /// Why a text is no payload.
 #[derive(Debug, Error)]
@@ -95,8 +93,8 @@ impl Writer {
             [b'"', ..] => self.text(&serde_json::from_str::<String>(text)?),
             [b'[', ..] => self.container(text, Header::Array, Self::value)?,
             [b'{', ..] => self.object(&Deserializer::from_str(text).deserialize_map(Entries)?)?,
-            _ if text == "-0" || text.contains(['.', 'e', 'E']) => self.float(text)?,
-            _ => self.integer(text)?,
+            _ if decimal::is_integer(text) => self.integer(text)?,
+            _ => self.float(text)?,
         }
         self.depth -= 1;
         Ok(())
@@ -129,35 +127,15 @@ impl Writer {
     }
 
     fn integer(&mut self, digits: &str) -> Result {
-        if let Ok(integer) = digits.parse() {
-            self.small_integer(integer);
+        if let Ok(integer) = digits.parse::<i128>() {
+            self.cbor.extend_from_slice(Draft::new(&integer)?.as_cbor());
             return Ok(());
         }
         let (tag, bytes) = bigint::from_decimal(digits)
             .ok_or_else(|| bad_form("$bigint", "a decimal integer of up to 4096 bits"))?;
-        match bytes.as_slice().try_into().map(u64::from_be_bytes) {
-            Ok(magnitude) if tag == BIGPOS => self.header(Header::Positive(magnitude)),
-            Ok(magnitude) => self.header(Header::Negative(magnitude)),
-            Err(_) => {
-                self.header(Header::Tag(tag));
-                self.bytes(&bytes);
-            }
-        }
+        self.header(Header::Tag(tag));
+        self.bytes(&bytes);
         Ok(())
-    }
-
-    /// Follows [`Payload::new`](nacp::Payload::new): JavaScript reads a 64-bit integer as a `BigInt`, so what its numbers hold
-    /// exactly is sent as a 64-bit float, which Rust reads as an integer again.
-    fn small_integer(&mut self, integer: i64) {
-        let is_wide = !(-(1 << 32)..1 << 32).contains(&integer);
-        if is_wide && integer.unsigned_abs() < 1 << 53 {
-            self.cbor.push(DOUBLE);
-            self.cbor.extend((integer as f64).to_be_bytes());
-        } else if integer < 0 {
-            self.header(Header::Negative(integer.unsigned_abs() - 1));
-        } else {
-            self.header(Header::Positive(integer.unsigned_abs()));
-        }
     }
 
     /// Writes the elements of a JSON array, and then moves the header with their number in front of them.

@@ -5,9 +5,9 @@ mod literals;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::{fmt, io};
 
-use ciborium_ll::{Decoder, Encoder, Header, simple, tag};
+use ciborium_ll::{Decoder, Encoder, Header, simple};
 use hashbrown::HashSet;
-use nacp_proto::Payload;
+use nacp_proto::{Draft, Payload};
 use serde::Deserializer;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 
@@ -155,20 +155,16 @@ impl<'j, W: io::Write> CborWriter<'_, 'j, W> {
 
     /// Appends an integer that needs more than 64 bits with its sign.
     fn push_wide<E: de::Error>(&mut self, digits: &str) -> Result<(), E> {
-        let parsed = match digits.starts_with('-') {
-            true => digits.parse().map(|it: i128| (tag::BIGNEG, !it as u128)),
-            false => digits.parse().map(|it| (tag::BIGPOS, it)),
+        let draft = match (digits.parse::<i128>(), digits.parse::<u128>()) {
+            (Ok(integer), _) => Draft::new(&integer),
+            (_, Ok(integer)) => Draft::new(&integer),
+            _ => {
+                let error = "an integer exceeds 128 bits (a float needs a point or an exponent)";
+                return Err(E::custom(error));
+            }
         };
-        let (tag, magnitude) = parsed.map_err(|_| {
-            E::custom("an integer exceeds 128 bits (a float needs a point or an exponent)")
-        })?;
-        if let Ok(magnitude) = magnitude.try_into() {
-            return self.push(Header::Negative(magnitude));
-        }
-        self.push(Header::Tag(tag))?;
-        let bytes = &magnitude.to_be_bytes()[magnitude.leading_zeros() as usize / 8..];
-        let mut encoder = Encoder::from(&mut *self.cbor);
-        encoder.bytes(bytes, None).map_err(E::custom)
+        let draft = draft.map_err(E::custom)?;
+        self.cbor.write_all(draft.as_cbor()).map_err(E::custom)
     }
 
     const fn child(&mut self) -> CborWriter<'_, 'j, W> {
@@ -219,7 +215,7 @@ impl<'de, W: io::Write> Visitor<'de> for CborWriter<'_, '_, W> {
         self.literals.count();
         match self.literals.latest() {
             // `serde_json` passes an integer beyond 64 bits as a float.
-            Some(text) if text != "-0" && !text.contains(['.', 'e', 'E']) => self.push_wide(text),
+            Some(text) if decimal::is_integer(text) => self.push_wide(text),
             Some(text) if !decimal::carries(value, text) => Err(E::custom(format_args!(
                 "a float would round {text:.64} to {value:?} (shorten it, or send a string)"
             ))),
