@@ -1,6 +1,6 @@
-//! What `nacp-spool` and `nacp-cli` need of an app. It is not covered by semantic versioning.
+//! What `nacp-spool`, `nacp-cli` and the Python package need of an app. It is not covered by semantic versioning.
 
-pub use nacp_jobs::decimal;
+pub use nacp_jobs::{Paging, decimal};
 pub use nacp_link::{KnownUser, Login};
 use nacp_runtime::{DetachedCall, Waits};
 

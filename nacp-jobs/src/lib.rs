@@ -53,6 +53,8 @@ pub use ids::{HoldId, StreamOwner, is_key};
 pub use stream::Streaming;
 #[doc(hidden)]
 pub use stream::{Items, StreamFailure, Written};
+#[doc(hidden)]
+pub use wire::history::Paging;
 pub use wire::history::{
     AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo,
     ScheduleInfo, WorkerInfo,

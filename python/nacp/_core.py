@@ -210,20 +210,12 @@ class Core:
         return Reader(stream.next, lambda cbor: LinkChange(*decode(cbor)))
 
     def history(self, selector: Query, timeout: Duration | None) -> Pages[JobRecord]:
-        def read(cbor: bytes) -> tuple[list[JobRecord], dict[str, Any]]:
-            page = decode(cbor)
-            return [_job_record(job) for job in page["jobs"]], page
-
         ask = functools.partial(self.ask, timeout=timeout)
-        return Pages(ask, query(selector), self._peer(), self._hub().history, read, needs_batch=False)
+        return Pages(ask, query(selector), self._peer(), self._hub().history, _job_record, needs_batch=False)
 
     def results(self, selector: Query, timeout: Duration | None) -> Pages[Outcome]:
-        def read(cbor: bytes) -> tuple[list[Outcome], dict[str, Any]]:
-            page, errors = decode(cbor)
-            return list(map(_stored_outcome, page["jobs"], errors)), page
-
         ask = functools.partial(self.ask, timeout=timeout)
-        return Pages(ask, query(selector), self._peer(), self._hub().results, read, needs_batch=True)
+        return Pages(ask, query(selector), self._peer(), self._hub().results, _stored_outcome, needs_batch=True)
 
     def queues(self, timeout: Duration | None) -> Request[list[QueueInfo]]:
         return self.ask(self._hub().queues, lambda cbor: list(map(_queue, decode(cbor))), timeout)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Generic, Protocol, TypeVar
 
 from . import _native
-from ._errors import Expired, NotFound, Refused
+from ._errors import Error, Expired, NotFound, Refused
 from ._records import Selected, Submitted
 from ._timeouts import Request
 from ._values import decode, encode
@@ -32,62 +32,57 @@ class _Selecting:
         self._ask, self._fields, self._hub = ask, fields, hub
         #: Whether an unknown batch is an error. After the first response it means that the batch has gone meanwhile.
         self._needs_batch = needs_batch
-        self._unknown: set[str] = set()
-        self._has_jobs, self._is_done = False, False
+        #: What the native module has made of all responses so far.
+        self._state: dict[str, Any] = {}
 
-    def _note(self, response: Mapping[str, object], has_jobs: bool) -> None:
-        if self._needs_batch and response.get("isUnknownBatch"):
+    def _note(self, state: dict[str, Any]) -> None:
+        if self._needs_batch and state["isUnknownBatch"]:
             raise NotFound(_describe_unknown(self._fields, "batch", self._hub), "no-such-batch")
-        self._needs_batch = False
-        for field, flag in [("batch", "isUnknownBatch"), ("name", "isUnknownName")]:
-            if response.get(flag):
-                self._unknown.add(field)
-        self._has_jobs |= has_jobs
+        self._needs_batch, self._state = False, state
 
     def _mistakes(self) -> list[str]:
         """A hub can still have jobs of a name that it no longer serves."""
-        return [] if self._has_jobs else sorted(self._unknown)
+        flags = {"batch": "isUnknownBatch", "name": "isUnknownName"}
+        return [] if self._state["hasJobs"] else [field for field, flag in flags.items() if self._state[flag]]
 
 
 class Pages(_Selecting, Generic[T]):
-    """Follows a hub's cursor."""
+    """Asks for page after page, and then raises an error for what they have lacked."""
 
     def __init__(
         self,
         ask: Ask,
         fields: dict[str, object],
         hub: str,
-        fetch: Callable[[bytes], _native.Pending],
-        read: Callable[[bytes], tuple[list[T], dict[str, Any]]],
+        fetch: Callable[[bytes, bytes], _native.Pending],
+        read: Callable[..., T],
         *,
         needs_batch: bool,
     ) -> None:
         super().__init__(ask, fields, hub, needs_batch)
         self._fetch, self._read = fetch, read
-        self._denied = self._lost = 0
 
     def next(self) -> Request[list[T]] | None:
-        if not self._is_done:
+        paging, batch = self._state, self._fields.get("batch")
+        if not paging.get("isDone"):
             fields = encode(self._fields, "selection")
-            return self._ask(lambda: self._fetch(fields), self._advance)
+            return self._ask(lambda: self._fetch(fields, encode(paging)), self._advance)
         for field in self._mistakes():
             warnings.warn(_describe_unknown(self._fields, field, self._hub), stacklevel=3)
-        if self._denied:
-            raise Refused(f"{self._denied} jobs were left out, since this app may not watch them", "forbidden")
-        batch = self._fields.get("batch")
-        if self._lost:
-            raise Expired(f"{self._lost} outcomes of the batch {batch!r} have expired or been evicted", "expired")
-        if self._has_jobs and "batch" in self._unknown:
+        if paging["isStalled"]:
+            raise Error("the hub's pages do not advance", "malformed")
+        if paging["denied"]:
+            raise Refused(f"{paging['denied']} jobs were left out, since this app may not watch them", "forbidden")
+        if paging["lost"]:
+            raise Expired(f"{paging['lost']} outcomes of the batch {batch!r} have expired or been evicted", "expired")
+        if paging["hasJobs"] and paging["isUnknownBatch"]:
             raise Expired(f"the rest of the batch {batch!r} is gone from the hub", "expired")
         return None
 
     def _advance(self, cbor: bytes) -> list[T]:
-        items, page = self._read(cbor)
-        self._note(page, bool(items or page.get("denied")))
-        self._fields["cursor"], self._is_done = page.get("next"), page.get("next") is None
-        self._denied += page.get("denied", 0)
-        # Each page has the total so far.
-        self._lost = max(self._lost, page.get("lost", 0))
+        *columns, paging = decode(cbor)
+        items = list(map(self._read, *columns))
+        self._note(paging)
         return items
 
 
@@ -107,7 +102,7 @@ class Selection(_Selecting):
         self.report = Selected(0, 0, 0)
 
     def next(self) -> Request[None] | None:
-        if self._is_done:
+        if self._state.get("isDone"):
             for field in self._mistakes():
                 warnings.warn(_describe_unknown(self._fields, field, self._hub), stacklevel=4)
             return None
@@ -119,8 +114,7 @@ class Selection(_Selecting):
 
     def _advance(self, cbor: bytes) -> None:
         step = decode(cbor)
-        self._note(step, any(step["counts"]))
-        self._is_done = step["isDone"]
+        self._note(step)
         self.report = Selected(*step["counts"], is_unknown_name="name" in self._mistakes())
 
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use nacp::hub::{BulkAction, JobQuery, JobRecord, JobSelection};
+use nacp::hub::{BulkAction, JobRecord, JobSelection};
+use nacp::internal::Paging;
 use nacp::{AppId, MessageId, NApp};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
@@ -35,17 +36,26 @@ impl Hub {
 
 #[pymethods]
 impl Hub {
-    fn history(&self, query: &[u8]) -> PyResult<Pending> {
-        let query: JobQuery = read(query)?;
-        self.spawn(|app, hub| async move { value(&app.job_history(hub, &query).await?) })
+    /// Returns the jobs of the next page, and the paging for the page after it.
+    fn history(&self, query: &[u8], paging: &[u8]) -> PyResult<Pending> {
+        let mut paging: Paging = read(paging)?;
+        let query = paging.next_query(&read(query)?);
+        self.spawn(|app, hub| async move {
+            let page = app.job_history(hub, &query).await?;
+            paging.handle_history(&page);
+            value(&(page.jobs, paging))
+        })
     }
 
-    fn results(&self, query: &[u8]) -> PyResult<Pending> {
-        let query: JobQuery = read(query)?;
+    /// As `history`, with the error of each job in between.
+    fn results(&self, query: &[u8], paging: &[u8]) -> PyResult<Pending> {
+        let mut paging: Paging = read(paging)?;
+        let query = paging.next_query(&read(query)?);
         self.spawn(|app, hub| async move {
             let page = app.job_results(hub, &query).await?;
+            paging.handle_results(&page);
             let errors: Vec<_> = page.jobs.iter().map(Failure::of_outcome).collect();
-            value(&(page, errors))
+            value(&(page.jobs, errors, paging))
         })
     }
 
@@ -141,6 +151,7 @@ pub(crate) struct Selection {
 #[serde(rename_all = "camelCase")]
 struct Step {
     is_done: bool,
+    has_jobs: bool,
     is_unknown_name: bool,
     is_unknown_batch: bool,
     /// The jobs that were applied, skipped and denied so far.
@@ -155,11 +166,13 @@ impl Selection {
             let mut selection = selection.lock().await;
             let stepped = app.step_selection(hub, &mut selection).await;
             stepped.map_err(|error| Failure::from(error).after(selection.applied()))?;
+            let counts = [selection.applied(), selection.skipped(), selection.denied()];
             value(&Step {
                 is_done: selection.next_request().is_none(),
+                has_jobs: counts != [0; 3],
                 is_unknown_name: selection.is_unknown_name(),
                 is_unknown_batch: selection.is_unknown_batch(),
-                counts: [selection.applied(), selection.skipped(), selection.denied()],
+                counts,
             })
         })
     }

@@ -5,6 +5,7 @@ use std::io;
 use clap::Args;
 use nacp::Payload;
 use nacp::hub::{JobQuery, JobResult, JobStage};
+use nacp::internal::Paging;
 use serde::Serialize;
 
 use crate::client::dial::Plan;
@@ -101,15 +102,18 @@ pub(crate) async fn run(
 
 async fn print(
     history: &History<'_>,
-    mut query: JobQuery,
+    query: JobQuery,
     output: &mut Output,
 ) -> Result<Totals, Stop> {
     let (mut totals, format, node) = (Totals::default(), output.format(), &history.session.node);
     let mut text = String::from(if format == Format::Csv { CSV_HEAD } else { "" });
-    loop {
+    let mut paging = Paging::default();
+    while !paging.is_done {
+        let query = paging.next_query(&query);
         let reading = async || node.job_results(&history.app, &query).await;
         let page = history.persist(reading).await?;
-        totals.denied = totals.denied.saturating_add(page.denied);
+        paging.handle_results(&page);
+        totals.denied = paging.denied;
         for job in &page.jobs {
             let is_finished = job.record.stage.is_finished();
             totals.printed += 1;
@@ -119,30 +123,25 @@ async fn print(
             text.push('\n');
         }
         output.data(std::mem::take(&mut text))?;
-        match page.next {
-            // The hub forgets the losses of a batch with its last job.
-            None if page.is_unknown_batch => {
-                let message = "the output is incomplete: the rest of the batch is gone";
-                return Err(Failure::new(Exit::SaidNo, "results", OUTCOME_LOST, message).into());
-            }
-            None if page.lost == 0 => return Ok(totals),
-            None => {
-                totals.evicted = evicted(history, &query, page.lost).await?;
-                return Ok(totals);
-            }
-            Some(_) if output.is_closed() => return Ok(totals),
-            Some(_) if page.next <= query.cursor => {
-                let message = "the hub's pages of results do not advance";
-                return Err(Failure::new(Exit::Violation, "results", "malformed", message).into());
-            }
-            next => query.cursor = next,
+        if output.is_closed() && !paging.is_done {
+            return Ok(totals);
         }
     }
+    if paging.is_stalled {
+        let message = "the hub's pages of results do not advance";
+        return Err(Failure::new(Exit::Violation, "results", "malformed", message).into());
+    }
+    if paging.is_unknown_batch {
+        let message = "the output is incomplete: the rest of the batch is gone";
+        return Err(Failure::new(Exit::SaidNo, "results", OUTCOME_LOST, message).into());
+    }
+    totals.evicted = evicted(history, &query, paging.lost).await?;
+    Ok(totals)
 }
 
 /// Returns how many of a batch's `lost` outcomes may have been in the query's stages.
 async fn evicted(history: &History<'_>, query: &JobQuery, lost: u64) -> Result<u64, Failure> {
-    if query.stages.is_empty() {
+    if lost == 0 || query.stages.is_empty() {
         return Ok(lost);
     }
     let mut batches = history.batches(query.batch.as_deref()).await?;

@@ -5,6 +5,8 @@ use std::fmt;
 use nacp_proto::{AppId, MessageId, Payload};
 use serde::{Deserialize, Serialize};
 
+use crate::ResultPage;
+
 const fn is_zero(number: &i32) -> bool {
     *number == 0
 }
@@ -133,6 +135,57 @@ pub struct JobPage {
     /// Whether this app can see no job of the query's batch. It is set only in the first page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unknown_batch: bool,
+}
+
+/// How far a client has read the history or the results of one query, and what they have lacked so far.
+#[doc(hidden)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Paging {
+    cursor: Option<u64>,
+    pub is_done: bool,
+    /// Whether it has ended early, because the hub's cursor would have repeated a page for ever.
+    pub is_stalled: bool,
+    /// Whether any job has been listed or denied.
+    pub has_jobs: bool,
+    pub is_unknown_name: bool,
+    /// With `has_jobs`, it means that the rest of the batch is gone.
+    pub is_unknown_batch: bool,
+    pub denied: u64,
+    pub lost: u64,
+}
+
+impl Paging {
+    /// Returns the query for the next page.
+    pub fn next_query(&self, query: &JobQuery) -> JobQuery {
+        JobQuery {
+            cursor: self.cursor,
+            ..query.clone()
+        }
+    }
+
+    pub fn handle_history(&mut self, page: &JobPage) {
+        self.has_jobs |= !page.jobs.is_empty();
+        self.is_unknown_name |= page.is_unknown_name;
+        self.is_unknown_batch |= page.is_unknown_batch;
+        self.advance(page.next, page.next != self.cursor);
+    }
+
+    pub fn handle_results(&mut self, page: &ResultPage) {
+        self.has_jobs |= !page.jobs.is_empty() || page.denied > 0;
+        self.is_unknown_name |= page.is_unknown_name;
+        self.is_unknown_batch |= page.is_unknown_batch;
+        self.denied = self.denied.saturating_add(page.denied);
+        // Each page has the total so far, but the hub forgets the losses of a batch with its last job.
+        self.lost = self.lost.max(page.lost);
+        self.advance(page.next, page.next > self.cursor);
+    }
+
+    const fn advance(&mut self, next: Option<u64>, is_further: bool) {
+        self.cursor = next;
+        self.is_stalled = next.is_some() && !is_further;
+        self.is_done = next.is_none() || self.is_stalled;
+    }
 }
 
 /// A job at a hub. Times are milliseconds since 1970, by the hub's clock.
@@ -341,7 +394,23 @@ fn saturating_size<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::JobQuery;
+    use super::{JobQuery, Paging, ResultPage};
+
+    #[test]
+    fn paging_counts_the_gaps_and_ends_without_a_further_cursor() {
+        for (last, is_stalled) in [(None, false), (Some(7), true), (Some(6), true)] {
+            let (mut paging, mut page) = (Paging::default(), ResultPage::default());
+            (page.next, page.denied, page.lost) = (Some(7), 1, 5);
+            paging.handle_results(&page);
+            let cursor = paging.next_query(&JobQuery::default()).cursor;
+            assert_eq!((paging.is_done, cursor), (false, Some(7)));
+
+            (page.next, page.denied, page.lost) = (last, 2, 0);
+            paging.handle_results(&page);
+            assert_eq!((paging.is_done, paging.is_stalled), (true, is_stalled));
+            assert_eq!((paging.has_jobs, paging.denied, paging.lost), (true, 3, 5));
+        }
+    }
 
     #[test]
     fn the_page_size_of_a_64_bit_peer_is_read_on_any_platform() {

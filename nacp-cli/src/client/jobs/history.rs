@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nacp::hub::{JobQuery, JobRecord, JobStage};
+use nacp::internal::Paging;
 use nacp::jobs::JobInfo;
 use nacp::{AppId, RequestError};
 use tokio::time::{Instant, sleep};
@@ -124,29 +125,7 @@ impl History<'_> {
         limit: usize,
     ) -> Result<Vec<JobRecord>, Failure> {
         query.limit = Some(limit.min(PAGE));
-        self.scan(query, limit, |_| true).await
-    }
-
-    async fn scan(
-        &self,
-        mut query: JobQuery,
-        limit: usize,
-        matches: impl Fn(&JobRecord) -> bool,
-    ) -> Result<Vec<JobRecord>, Failure> {
-        let mut jobs = Vec::new();
-        while jobs.len() < limit {
-            let page = self
-                .request(|| self.session.node.job_history(&self.app, &query))
-                .await;
-            let page = page.map_err(|failure| self.explain(failure))?;
-            jobs.extend(page.jobs.into_iter().filter(&matches));
-            if page.next.is_none() || page.next == query.cursor {
-                break;
-            }
-            query.cursor = page.next;
-        }
-        jobs.truncate(limit);
-        Ok(jobs)
+        self.scan(query, limit, Some).await
     }
 
     /// Counts the jobs of a query that `matches`, up to `limit`, without keeping them.
@@ -157,18 +136,28 @@ impl History<'_> {
         matches: impl Fn(&JobRecord) -> bool,
     ) -> Result<u64, Failure> {
         query.limit = Some(PAGE);
-        let mut count = 0;
-        while count < limit {
-            let page = self
-                .request(|| self.session.node.job_history(&self.app, &query))
-                .await?;
-            count += page.jobs.iter().filter(|job| matches(job)).count() as u64;
-            if page.next.is_none() || page.next == query.cursor {
-                break;
-            }
-            query.cursor = page.next;
+        let limit = limit.try_into().unwrap_or(usize::MAX);
+        let jobs = self.scan(query, limit, |job| matches(&job).then_some(()));
+        Ok(jobs.await?.len() as u64)
+    }
+
+    /// Returns the first `limit` values that `select` yields for the jobs of a query.
+    async fn scan<T>(
+        &self,
+        query: JobQuery,
+        limit: usize,
+        select: impl Fn(JobRecord) -> Option<T>,
+    ) -> Result<Vec<T>, Failure> {
+        let (mut found, mut paging) = (Vec::new(), Paging::default());
+        while !paging.is_done && found.len() < limit {
+            let query = paging.next_query(&query);
+            let page = self.request(|| self.session.node.job_history(&self.app, &query));
+            let page = page.await.map_err(|failure| self.explain(failure))?;
+            paging.handle_history(&page);
+            found.extend(page.jobs.into_iter().filter_map(&select));
         }
-        Ok(count.min(limit))
+        found.truncate(limit);
+        Ok(found)
     }
 
     /// Finds one job by its key, else by the end of its id, else by its name.
@@ -242,7 +231,8 @@ impl History<'_> {
     /// Returns a job's current record, unless the hub has discarded it.
     pub(crate) async fn refresh(&self, job: &JobRecord) -> Result<Option<JobRecord>, Failure> {
         let query = query(Some(&job.name), job.key.as_deref(), &[]);
-        Ok(self.scan(query, 1, |found| found.id == job.id).await?.pop())
+        let same = |found: JobRecord| (found.id == job.id).then_some(found);
+        Ok(self.scan(query, 1, same).await?.pop())
     }
 
     /// Returns up to two jobs whose id ends with `wanted`.
@@ -256,7 +246,7 @@ impl History<'_> {
         if wanted.len() < SHORT_ID || !wanted.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
             return Ok(Vec::new());
         }
-        let matches = |job: &JobRecord| job.id.to_text().ends_with(wanted);
+        let matches = |job: JobRecord| job.id.to_text().ends_with(wanted).then_some(job);
         self.scan(query(name, None, stages), 2, matches).await
     }
 
