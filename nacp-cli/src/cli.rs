@@ -88,8 +88,9 @@ const HELP: &str = "{about-with-newline}\n{usage-heading} {usage}{after-help}\n\
 
 /// The short help has room for the first two of the examples.
 fn examples_first(command: clap::Command) -> clap::Command {
-    let long = command.get_after_long_help().map(ToString::to_string);
-    let long = long.unwrap_or_default();
+    let long = command
+        .get_after_long_help()
+        .map_or_default(ToString::to_string);
     let few: Vec<_> = long.lines().take(3).collect();
     command.after_help(few.join("\n")).help_template(HELP)
 }

@@ -152,8 +152,7 @@ impl TlsFiles {
         let has_identity = self.keys.is_some() || self.identity.is_some();
         let mut tls = self
             .keys
-            .map(|folder| Tls::from_folder(folder, name.as_str()))
-            .unwrap_or_default();
+            .map_or_default(|folder| Tls::from_folder(folder, name.as_str()));
         if let Some((certificate, key)) = self.identity {
             tls = tls.identity(certificate, key);
         }

@@ -98,7 +98,7 @@ impl Context {
                 _ => format!("{} has {}", path.display(), known.join(", ")),
             }));
         };
-        context.directory = path.parent().map(Path::to_owned).unwrap_or_default();
+        context.directory = path.parent().map_or_default(Path::to_owned);
         Ok(context)
     }
 

@@ -159,19 +159,19 @@ impl Job {
 
     fn progress(&self) -> String {
         let progress = self.progress.as_ref();
-        progress.map_or_else(String::new, ToString::to_string)
+        progress.map_or_default(ToString::to_string)
     }
 
     pub(crate) fn row(&self, output: &mut Output) -> std::io::Result<()> {
         output.row(&[
             &escaped(&self.id),
             &escaped(&self.name),
-            &self.key.as_deref().map(escaped).unwrap_or_default(),
+            &self.key.as_deref().map_or_default(escaped),
             &escaped(&self.from),
             &self.age_ms,
             &self.state,
             &self.progress(),
-            &self.wait_reason.as_deref().map(escaped).unwrap_or_default(),
+            &self.wait_reason.as_deref().map_or_default(escaped),
         ])
     }
 
@@ -180,7 +180,7 @@ impl Job {
         [
             short_id(&self.id),
             escaped(&self.name),
-            self.key.as_deref().map(escaped).unwrap_or_default(),
+            self.key.as_deref().map_or_default(escaped),
             // A user's app ids are often random.
             escaped(self.user.as_ref().unwrap_or(&self.from)),
             rough(Duration::from_millis(self.age_ms)),

@@ -155,7 +155,7 @@ impl FromStr for Target {
         if is_database_address(text) {
             return Err(TargetError::Database);
         }
-        let text = text.strip_prefix("*@").unwrap_or(text);
+        let text = text.trim_prefix("*@");
         let target = match text.parse::<nacp::connection::Target>() {
             Ok(target) => target,
             Err(nacp::connection::TargetError::App(error)) => return Err(error.into()),

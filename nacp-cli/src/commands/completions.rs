@@ -34,7 +34,7 @@ pub(crate) fn run(
 ) -> Result<(), Stop> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut program, "nacp-cli", &mut script);
-    let script = String::from_utf8_lossy(&script).into_owned();
+    let script = String::from_utf8_lossy_owned(script);
     output.human(script.trim_end())?;
     let shell = args.shell.to_string();
     Ok(output.document("completions", Script { shell, script }, None)?)

@@ -54,7 +54,7 @@ pub(crate) struct KeysArgs {
 
 const CA_KEY: &str = "ca.key";
 const CA_DAYS: u32 = 3650;
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 #[derive(Serialize)]
 struct Created {

@@ -72,5 +72,5 @@ fn page(man: Man) -> Result<String, Failure> {
     let mut page = Vec::new();
     let rendered = man.render(&mut page);
     rendered.map_err(|error| Failure::local("man", error.to_string()))?;
-    Ok(String::from_utf8_lossy(&page).into_owned())
+    Ok(String::from_utf8_lossy_owned(page))
 }

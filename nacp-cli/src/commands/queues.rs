@@ -332,5 +332,5 @@ impl Batch<'_> {
 }
 
 fn optional(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
+    value.map_or_default(|value| value.to_string())
 }

@@ -56,7 +56,7 @@ pub(crate) async fn run(
             } in candidates(&history, words.name, args.job.name.as_deref()).await?
             {
                 if args.no_wait && is_unfinished {
-                    let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+                    let why = why.map_or_default(|why| format!(": {why}"));
                     let message = format!("{} has not finished{why}", title(&name, Some(&key)));
                     let failure = Failure::timed_out("result", message);
                     return Err(failure.hint("omit --no-wait to wait for it").into());

@@ -161,8 +161,8 @@ fn line(job: &JobResult, format: Format) -> io::Result<String> {
             text_cell(record.key.as_deref().unwrap_or_default()),
             text_cell(&record.name),
             record.stage.to_string(),
-            job.argument.as_ref().map(value_cell).unwrap_or_default(),
-            result.map(value_cell).unwrap_or_default(),
+            job.argument.as_ref().map_or_default(value_cell),
+            result.map_or_default(value_cell),
             text_cell(&error.unwrap_or_default()),
         ];
         return row(cells);

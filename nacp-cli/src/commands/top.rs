@@ -85,7 +85,7 @@ pub(crate) async fn run(
 
 async fn start(args: &TopArgs, plan: &Plan) -> Result<Session, Failure> {
     let configure = |builder: Builder| {
-        let beats = (args.interval).clamp(Duration::from_millis(100), Duration::from_secs(60));
+        let beats = (args.interval).clamp(Duration::from_millis(100), Duration::from_mins(1));
         let builder = builder.heartbeat_interval(Some(beats));
         match &args.listen {
             Some(place) => {

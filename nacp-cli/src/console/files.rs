@@ -4,7 +4,7 @@
 ///
 /// The modules import each other by their paths in the repository, so that Node and the type checker resolve them too.
 pub(super) fn find(path: &str) -> Option<(&'static str, &'static str)> {
-    let within = |folder| path.strip_prefix(folder).unwrap_or(path);
+    let within = |folder| path.trim_prefix(folder);
     let text = page_file(within("nacp-cli/console/")).or_else(|| nacp_js::module(within("js/")))?;
     let media_type = match path.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",

@@ -36,8 +36,8 @@ pub(crate) fn missing_command(command: &str) -> Option<String> {
 
 /// The program's version, and the features that were left out.
 pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
-    let note = omitted_names().map(|names| format!(" (without {names})"));
-    env!("CARGO_PKG_VERSION").to_owned() + &note.unwrap_or_default()
+    let note = omitted_names().map_or_default(|names| format!(" (without {names})"));
+    env!("CARGO_PKG_VERSION").to_owned() + &note
 });
 
 /// Removes the commands that were left out from the overview, and says how to install them.

@@ -179,7 +179,7 @@ mod tests {
             let call = format!("{call}(");
             let reasons = source.split(&call).skip(1).filter_map(|arguments| {
                 let reason = arguments.split(',').nth(position)?.trim();
-                reason.strip_prefix('"')?.strip_suffix('"')
+                reason.strip_circumfix('"', '"')
             });
             assert_explained(reasons, sample);
         }

@@ -19,10 +19,10 @@ use super::store::has_data;
 use crate::error::failure::Failure;
 use crate::ui::output::Notes;
 
-pub(super) const DEFAULT_INTERVAL: Duration = Duration::from_secs(3600);
+pub(super) const DEFAULT_INTERVAL: Duration = Duration::from_hours(1);
 
 /// A failed backup is repeated after this time, unless the interval is shorter.
-const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How often the age metric is brought up to date.
 const AGE_INTERVAL: Duration = Duration::from_secs(1);

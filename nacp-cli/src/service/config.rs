@@ -43,7 +43,7 @@ impl Role {
 }
 
 /// The metered grace period. The default would rerun a job after any short outage, and its renewals would outweigh all else.
-const METERED_LEASE: Duration = Duration::from_secs(15 * 60);
+const METERED_LEASE: Duration = Duration::from_mins(15);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -101,7 +101,7 @@ impl Config {
         for schedule in config.hub.schedules.values_mut() {
             schedule.locate(&shown, &text);
         }
-        let folder = path.parent().map(Path::to_owned).unwrap_or_default();
+        let folder = path.parent().map_or_default(Path::to_owned);
         let mut hub = config.hub;
         if config.metered && role == Role::Hub {
             hub.lease.get_or_insert(METERED_LEASE);

@@ -81,7 +81,7 @@ pub(super) fn overflow<'de, D: Deserializer<'de>>(
 
 pub(super) fn address<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Address>, D::Error> {
     scalar(source, |text| {
-        address_to_listen_on(text.strip_prefix("http://").unwrap_or(text))
+        address_to_listen_on(text.trim_prefix("http://"))
     })
 }
 

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 /// Effectively unlimited, but small enough not to overflow an `Instant`.
-const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+const LONGEST: Duration = Duration::from_hours(100 * 365 * 24);
 
 /// Reads `500ms`, `10s`, `2m`, or a bare number of seconds; more than nothing.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {

@@ -25,7 +25,7 @@ pub(super) enum AttemptError {
     #[error("the worker's machine or service is shutting down")]
     #[cfg_attr(windows, expect(dead_code, reason = "only a supervisor reports it"))]
     Shutdown,
-    #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
+    #[error("the command ended ({status}){}", .last_line.as_ref().map_or_default(|line| format!(": {line}")))]
     Failed {
         status: ExitStatus,
         last_line: Option<String>,

@@ -23,7 +23,7 @@ pub(super) struct Decoded {
 
 impl Decoded {
     pub(super) fn new(bytes: &[u8], mode: StdoutMode) -> Result<Self, AttemptError> {
-        let unmarked = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let unmarked = bytes.trim_prefix("\u{feff}".as_bytes());
         if mode == StdoutMode::Json {
             serde_json::from_slice::<&RawValue>(unmarked)?;
         }

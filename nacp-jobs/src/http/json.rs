@@ -32,7 +32,7 @@ pub type Reserve<'a> = &'a mut dyn FnMut(u64) -> Result<(), Problem>;
 /// [carry](decimal::carries) its other numbers, and `reserve` allows the result.
 pub fn read(body: &[u8], reserve: Reserve<'_>) -> Result<Payload, Problem> {
     // Windows programs write a byte order mark, which a parser may ignore (RFC 8259, section 8.1).
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let body = body.trim_prefix("\u{feff}".as_bytes());
     if body.is_empty() {
         return Ok(Payload::empty());
     }

@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Of resolving and connecting, if nothing else is said.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Replaces both defaults in a metered context.
-const METERED_TIMEOUT: Duration = Duration::from_secs(60);
+const METERED_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Whom to reach, as whom, and how long that may take. What was not typed comes from the
 /// environment, then from the context, then from here.
@@ -66,7 +66,7 @@ impl Plan {
     ///
     /// If the config file or the credential cannot be read, or there is no certificate where one is to be shown.
     pub(crate) fn new(args: &DialArgs, target: Option<&Target>) -> Result<Self, Failure> {
-        Self::with_targets(args, target.map(slice::from_ref).unwrap_or_default())
+        Self::with_targets(args, target.map_or_default(slice::from_ref))
     }
 
     /// Like [`new`](Self::new), for a command that takes several targets. The plan has the first.

@@ -54,7 +54,7 @@ impl<'a> Steered<'a> {
     }
 
     fn already_finished(&self, command: &'static str) -> Failure {
-        let title = self.found.as_ref().map(Job::title).unwrap_or_default();
+        let title = self.found.as_ref().map_or_default(Job::title);
         let message = match self.stage {
             Some(JobStage::Aborted) => format!("{title} has already been aborted"),
             Some(stage) => format!("{title} has already {stage}"),

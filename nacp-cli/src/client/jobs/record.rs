@@ -191,5 +191,5 @@ pub(crate) fn age(unix_ms: u64) -> Duration {
 }
 
 fn cell(value: Option<impl ToString>) -> String {
-    value.map_or_else(String::new, |value| escaped(value.to_string()))
+    value.map_or_default(|value| escaped(value.to_string()))
 }

@@ -100,7 +100,7 @@ pub(crate) fn why(job: &JobRecord) -> Option<String> {
 /// Returns the warning for a job that a command has left delayed.
 pub(crate) fn still_delayed(job: &JobRecord) -> Option<String> {
     let title = title(&job.name, job.key.as_deref());
-    let why = why(job).map(|why| format!(": {why}")).unwrap_or_default();
+    let why = why(job).map_or_default(|why| format!(": {why}"));
     let remedy = match job.wait_reason.as_deref() {
         Some(DELAY) => "; `nacp-cli start` ends the delay",
         _ => "",

@@ -433,7 +433,7 @@ async fn narrow(
 /// Returns why a job waits, as an aside.
 fn reason(job: &JobRecord) -> String {
     let why = scheduling::why(job).filter(|_| !job.stage.is_finished());
-    why.map(|why| format!(" ({why})")).unwrap_or_default()
+    why.map_or_default(|why| format!(" ({why})"))
 }
 
 fn unchanged(verb: &Verb, message: String) -> Failure {

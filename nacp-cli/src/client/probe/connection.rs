@@ -45,7 +45,7 @@ fn connect(seen: &Seen) -> Option<Stage> {
     let took = connected.at.checked_duration_since(resolved.at);
     let remote = connected.remote?;
     let from = connected.local;
-    let from = from.map_or_else(String::new, |local| format!(" from {local}"));
+    let from = from.map_or_default(|local| format!(" from {local}"));
     let stage = Stage::ok("connect", took, format!("{remote}{from}"));
     // They are tried in their order.
     let failed = resolved.addrs.iter().position(|addr| *addr == remote);

@@ -167,7 +167,7 @@ impl Stages {
 
 /// Prints one stage. The cause of a failure is printed when the command ends.
 fn show(stage: &Stage, is_told: bool, output: &mut Output) -> io::Result<()> {
-    let ms = stage.ms.map_or_else(String::new, |ms| ms.to_string());
+    let ms = stage.ms.map_or_default(|ms| ms.to_string());
     let detail = stage.detail.as_deref().unwrap_or_default();
     let word = stage.status.word();
     output.row(&[
@@ -180,9 +180,7 @@ fn show(stage: &Stage, is_told: bool, output: &mut Output) -> io::Result<()> {
     if !is_told || stage.status == Status::Skipped {
         return Ok(());
     }
-    let time = stage
-        .ms
-        .map_or_else(String::new, |ms| format!("{ms:.1} ms"));
+    let time = stage.ms.map_or_default(|ms| format!("{ms:.1} ms"));
     let word = stage.status.tone().paint(format!("{word:<4}"));
     let before = format!("  {:<10}  {word} {time:>10}  ", stage.name);
     let told = match stage.status {

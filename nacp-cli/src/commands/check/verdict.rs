@@ -71,11 +71,7 @@ impl Verdict {
 
     /// The verdict of a check that could not start.
     pub(super) fn unknown(args: &CheckArgs, failure: Failure) -> Self {
-        let target = args
-            .target
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let target = args.target.as_ref().map_or_default(ToString::to_string);
         let mut verdict = Self::new(args, target);
         verdict.fail(failure);
         verdict
@@ -119,7 +115,7 @@ impl Verdict {
         let Some(rtt) = self.rtt_ms else {
             return format!("NACP {what}");
         };
-        let limit = |ms: Option<f64>| ms.map_or_else(String::new, |ms| ms.to_string());
+        let limit = |ms: Option<f64>| ms.map_or_default(|ms| ms.to_string());
         let (warn, critical) = (limit(self.warn_ms), limit(self.critical_ms));
         format!("NACP {what} | rtt={rtt}ms;{warn};{critical};0")
     }

@@ -22,7 +22,7 @@ pub(super) fn text(report: &Report, failure: Option<&Failure>) -> String {
     text.push_str("| stage | | ms | |\n| --- | --- | ---: | --- |\n");
     for stage in report.stages() {
         let status = stage.status.word();
-        let ms = stage.ms.map_or_else(String::new, |ms| format!("{ms:.3}"));
+        let ms = stage.ms.map_or_default(|ms| format!("{ms:.3}"));
         let detail = stage.detail.iter().chain(&stage.hint);
         let detail: Vec<_> = detail.map(|line| cell(line)).collect();
         let _ = writeln!(

@@ -30,15 +30,14 @@ pub(super) fn conclude(
         (Some(failure), _) => of_failure(failure),
         (None, Some(warnings)) if is_alert => (1, format!("WARNING - {warnings}")),
         (None, advice) => {
-            let advice = advice.map_or_else(String::new, |it| format!("; {it}"));
+            let advice = advice.map_or_default(|it| format!("; {it}"));
             let app = report.as_ref().and_then(Report::app).unwrap_or_default();
             (0, format!("OK - {} is well{advice}", escaped(app)))
         }
     };
     let verdict = verdict.replace('|', "/");
-    let limit =
-        |limit: Option<Duration>| limit.map_or_else(String::new, |limit| millis(limit).to_string());
-    let measured = heartbeat.map_or_else(String::new, |heartbeat| {
+    let limit = |limit: Option<Duration>| limit.map_or_default(|limit| millis(limit).to_string());
+    let measured = heartbeat.map_or_default(|heartbeat| {
         let (warn, critical) = (limit(args.warn), limit(args.critical));
         format!(" | rtt={}ms;{warn};{critical};0", heartbeat.max_ms)
     });

@@ -84,7 +84,7 @@ impl Template {
             Part::Pattern => escaped(pattern),
             Part::Missed => gap_text(event.missed),
             Part::Payload => Json::printed(&event.payload).to_string(),
-            Part::Pointer(pointer) => tree.pointer(pointer).map_or_else(String::new, bare),
+            Part::Pointer(pointer) => tree.pointer(pointer).map_or_default(bare),
         });
         parts.collect()
     }

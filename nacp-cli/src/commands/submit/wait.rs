@@ -78,7 +78,7 @@ impl<'a> Awaited<'a> {
         loop {
             let batches = history.batches(Some(self.batch)).await?;
             let part = batches.iter().find(|batch| batch.job == self.name);
-            let before = std::mem::replace(counts, part.map(Counts::from).unwrap_or_default());
+            let before = std::mem::replace(counts, part.map_or_default(Counts::from));
             let lost_errors = part.map_or(0, |batch| batch.lost_unsuccessful);
             self.lost_errors = [self.lost_errors[0].min(lost_errors), lost_errors];
             self.exists = part.is_some();

@@ -74,7 +74,7 @@ impl Frame {
 
     /// A row for each link.
     pub(super) fn rows(&self, output: &mut Output) -> io::Result<()> {
-        let rate = |rate: Option<f64>| rate.map_or_else(String::new, |rate| rate.to_string());
+        let rate = |rate: Option<f64>| rate.map_or_default(|rate| rate.to_string());
         for link in &self.links {
             output.row(&[
                 &self.time,

@@ -14,10 +14,7 @@ const SAMPLE_ROWS: usize = 100;
 /// Returns the separator that Excel's first line `sep=;` declares, and the length of that line.
 pub(super) fn declared(sample: &[u8]) -> Option<(u8, usize)> {
     let line = sample.split(|byte| b"\r\n".contains(byte)).next()?;
-    let (name, rest) = line
-        .strip_prefix(b"\"")
-        .unwrap_or(line)
-        .split_at_checked(4)?;
+    let (name, rest) = line.trim_prefix(b"\"").split_at_checked(4)?;
     let (separator, padding) = rest.split_first()?;
     let is_valid = (separator.is_ascii_punctuation() || b" \t".contains(separator))
         && *separator != b'"'
