@@ -31,8 +31,7 @@ async function calling(t, info = native("1"), options = undefined) {
 /** An app that the test calls. Its handlers record their contexts, and return when `finish` is called. */
 async function serving(t, options) {
   const contexts = [];
-  let finish;
-  const finished = new Promise((resolve) => (finish = resolve));
+  const { promise: finished, resolve: finish } = Promise.withResolvers();
   const poll = (_, context) => (contexts.push(context), finished);
   const { app, connect } = scenario(t, { abilities: { poll }, jobs: { poll }, ...options });
   return { app, connect, wire: await connect(native("1")), contexts, finish };

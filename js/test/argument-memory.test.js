@@ -44,8 +44,7 @@ const ROUTES = {
 
 /** Starts a server whose handlers ignore every interruption until `release` is called. */
 async function serve(t, route) {
-  let release;
-  const released = new Promise((resolve) => (release = resolve));
+  const { promise: released, resolve: release } = Promise.withResolvers();
   const started = [];
   const wait = (argument) => (started.push(argument.length), released);
   async function* steps(argument) {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { pair } from "./apps.js";
-import { collect, configuredHub, eventually, hub, member } from "./network.js";
+import { configuredHub, eventually, hub, member } from "./network.js";
 import { range } from "./scenario.js";
 
 const numbered = (count) => range(count).map((n) => ({ key: `k${n}`, argument: n }));
@@ -32,14 +32,14 @@ test("a batch is submitted, retried and collected", async (t) => {
   await work();
   await reaches("june", { succeeded: 270, failed: 30 });
   assert.deepEqual(await link.add("square", numbered(300), { batch: "june" }), { created: 0, existing: 300, conflicts: [] });
-  const [failed] = await collect(link.results({ batch: "june", stages: ["failed"] }));
+  const [failed] = await Array.fromAsync(link.results({ batch: "june", stages: ["failed"] }));
   assert.deepEqual([failed.argument, failed.error.reason, failed.error.message, "result" in failed], [9, "processor-failed", "bad 9", false]);
   assert.deepEqual(await link.select({ batch: "june" }, "retry"), applied(30));
   await reaches("june", { succeeded: 300 });
-  const results = await collect(link.results({ batch: "june" }));
+  const results = await Array.fromAsync(link.results({ batch: "june" }));
   assert.deepEqual(results.map(({ record, argument, result }) => [record.key, argument, result]), range(300).map((n) => [`k${n}`, n, n * n]));
-  assert.deepEqual((await collect(link.history({ batch: "june" }))).map(({ key }) => key), range(300).map((n) => `k${299 - n}`));
-  assert.deepEqual((await collect(link.history({ id: results[7].record.id }))).map(({ key }) => key), ["k7"]);
+  assert.deepEqual((await Array.fromAsync(link.history({ batch: "june" }))).map(({ key }) => key), range(300).map((n) => `k${299 - n}`));
+  assert.deepEqual((await Array.fromAsync(link.history({ id: results[7].record.id }))).map(({ key }) => key), ["k7"]);
   assert.equal((await link.status("square", "outside")).stage, "failed");
 });
 
@@ -98,10 +98,10 @@ test("values keep their types, null differs from absent, and headers reach the h
   const link = await (await member(t)).connect(target);
   const values = [null, 2n ** 70n, new Map([[2, "b"], [1, "a"]]), range(125).reduce((inner) => [inner], 0)];
   await link.add("echo", values.map((argument, n) => ({ key: `k${n}`, argument })), { batch: "june", headers: { tenant: "t" } });
-  assert.deepEqual((await collect(link.results())).map(Object.keys), values.map(() => ["record", "argument"]));
+  assert.deepEqual((await Array.fromAsync(link.results())).map(Object.keys), values.map(() => ["record", "argument"]));
   await member(t, target, "worker", { jobs: { echo: (value, { headers }) => (headers.tenant === "t" ? value : "no header") } });
   await eventually(async () => (await link.batches())[0].succeeded === values.length);
-  assert.deepEqual((await collect(link.results())).map(({ argument, result }) => [argument, result]), values.map((value) => [value, value]));
+  assert.deepEqual((await Array.fromAsync(link.results())).map(({ argument, result }) => [argument, result]), values.map((value) => [value, value]));
 });
 
 test("jobs that an app may see but not read or change are counted as denied", async (t) => {
@@ -110,9 +110,9 @@ test("jobs that an app may see but not read or change are counted as denied", as
   await link.add("square", numbered(300), { batch: "june" });
   const auditor = await connect("auditor");
   assert.deepEqual(await auditor.select({ batch: "june" }, "abort"), { applied: 0, skipped: 0, denied: 300 });
-  assert.deepEqual((await collect(auditor.results({ key: "k0" }))).map(Object.keys), [["record"]]);
+  assert.deepEqual((await Array.fromAsync(auditor.results({ key: "k0" }))).map(Object.keys), [["record"]]);
   const results = (await connect("colleague")).results({ batch: "june" });
-  assert.deepEqual([await collect(results), results.denied], [[], 300]);
+  assert.deepEqual([await Array.fromAsync(results), results.denied], [[], 300]);
 });
 
 test("a mistake in a selection or a query is an error, and nothing is sent", async () => {
@@ -134,7 +134,7 @@ test("a mistake in a selection or a query is an error, and nothing is sent", asy
     [() => link.select({}, "delete", { priority: 1 }), /unknown option `priority`/],
     [() => link.select({}, "prioritize"), /32-bit integer/],
     [() => link.results({ stage: "failed" }), /unknown query field `stage`/],
-    [() => collect(link.history({ batch: "june", stage: "failed" })), /unknown query field `stage`/],
+    [() => Array.fromAsync(link.history({ batch: "june", stage: "failed" })), /unknown query field `stage`/],
     [() => link.batches({ name: "june" }), /unknown query field `name`/],
     [() => link.add("square", [{ key: "k", arg: 1 }]), /unknown job field `arg`/],
     [() => link.add("square", [{ argument: 1 }]), /`key` must be a string/],
@@ -150,7 +150,7 @@ test("a hub's note of an unknown name or batch outlasts the first page", async (
   const { link } = await pair({ abilities: Object.fromEntries(["history", "find", "results", "select"].map((name) => [`NApp.${name}`, answer])) });
   for (const [query, notes] of [[{ name: "typo" }, { isUnknownName: true }], [{ batch: "typo" }, { isUnknownBatch: true }], [{ name: "square" }, {}]]) {
     for (const listing of [link.history(query), link.results(query)]) {
-      assert.deepEqual(await collect(listing), []);
+      assert.deepEqual(await Array.fromAsync(listing), []);
       assert.deepEqual([listing.isUnknownName, listing.isUnknownBatch], [notes.isUnknownName, notes.isUnknownBatch]);
     }
     assert.deepEqual(await link.select(query, "delete"), { ...applied(0), ...notes });

@@ -10,8 +10,8 @@ import { Encoded, Prefixed, Tagged, decode, encode, encodeMessage } from "../src
 import { frames } from "../src/wire/frames.js";
 
 const vectors = new URL("../../nacp-proto/tests/vectors/", import.meta.url);
-const bytes = (hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => parseInt(byte, 16));
-const hex = (value) => Buffer.from(encode(value)).toString("hex");
+const bytes = Uint8Array.fromHex;
+const hex = (value) => encode(value).toHex();
 
 test("recorded messages are read as the reference reads them", () => {
   let read = 0;

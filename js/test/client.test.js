@@ -10,7 +10,6 @@ import * as nacp from "nacp/client";
 
 import { NApp } from "../nacp.js";
 import { made, never } from "./apps.js";
-import { collect } from "./network.js";
 import { reservedAddress } from "./port.js";
 import { requestsTo, scenario, settled } from "./scenario.js";
 
@@ -52,7 +51,7 @@ test("requests of every kind can be made before an unnamed server has answered",
     connection.request("echo", 1),
     connection.run("double", 2).response(),
     connection.run("double", 3, { key: "k" }).response(),
-    collect(connection.stream("shout", {}, { input: ["a", "b"] })),
+    Array.fromAsync(connection.stream("shout", {}, { input: ["a", "b"] })),
     connection.watch("level").recv(),
   ];
   assert.equal(connection.state, "connecting");
@@ -121,7 +120,7 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   const { app, address } = await serve({ abilities: { echo: (value) => value } });
   app.job("input", async (argument, { inputs }) => [argument, (await inputs.next()).value]);
   app.stream("items", async function* (argument, { input }) {
-    yield [argument, ...(await collect(input))];
+    yield [argument, ...(await Array.fromAsync(input))];
   }, { takesInput: true });
   app.stream("level", async function* (argument) {
     yield argument;
@@ -140,7 +139,7 @@ test("values are sent as by `JSON.stringify`, except those that it would lose", 
   const job = connection.run("input", date);
   job.signal(date);
   assert.deepEqual(await job.response(), [TIME, TIME]);
-  assert.deepEqual(await collect(connection.stream("items", date, { input: [date] })), [[TIME, TIME]]);
+  assert.deepEqual(await Array.fromAsync(connection.stream("items", date, { input: [date] })), [[TIME, TIME]]);
   assert.equal(await connection.watch("level", date).recv(), TIME);
 
   const circle = {};
@@ -164,8 +163,8 @@ test("whatever a request yields has the keys and dates of JSON", async (t) => {
   });
   const connection = connect(t, `chat@${address}`);
   const job = connection.run("report");
-  const yielded = [await connection.request("value"), ...(await collect(job)), await job.response()];
-  yielded.push(...(await collect(connection.stream("items"))), await connection.watch("items").recv());
+  const yielded = [await connection.request("value"), ...(await Array.fromAsync(job)), await job.response()];
+  yielded.push(...(await Array.fromAsync(connection.stream("items"))), await connection.watch("items").recv());
   assert.deepEqual(yielded, Array(5).fill(expected));
 });
 
@@ -185,7 +184,7 @@ for (const [kind, open] of Object.entries({ connection: connect, link: (_, targe
   test(`typed methods on a ${kind} ask for the readable form, and send a date as text`, async (t) => {
     const describe = (argument, { headers }) => ({ argument, headers });
     const { app, address } = await serve({ abilities: { call: describe }, jobs: { job: describe } });
-    app.stream("upload", async (argument, context) => ({ ...describe(argument, context), items: await collect(context.input) }), { takesInput: true });
+    app.stream("upload", async (argument, context) => ({ ...describe(argument, context), items: await Array.fromAsync(context.input) }), { takesInput: true });
     app.stream("download", async function* (argument, context) {
       yield describe(argument, context);
     });
@@ -198,7 +197,7 @@ for (const [kind, open] of Object.entries({ connection: connect, link: (_, targe
     assert.deepEqual(await nacp.uploadMethod(caller, "upload")(given, [given], options), { argument, headers, items: [argument] });
     assert.deepEqual(await nacp.uploadMethod(caller, "upload")([1], options), { argument: {}, headers, items: [1] });
     assert.deepEqual(await nacp.duplexMethod(caller, "upload")(undefined, [1]).response(), { argument: {}, headers: READABLE, items: [1] });
-    assert.deepEqual(await collect(nacp.downloadMethod(caller, "download")(given, options)), [{ argument, headers }]);
+    assert.deepEqual(await Array.fromAsync(nacp.downloadMethod(caller, "download")(given, options)), [{ argument, headers }]);
     assert.deepEqual(await nacp.watchMethod(caller, "download")(given, { headers: async () => ({ a: "b" }) }).recv(), { argument, headers });
     await assert.rejects(nacp.uploadMethod(caller, "upload")(given), TypeError);
   });
@@ -215,8 +214,8 @@ test("`isError` accepts only the error value of the same method", async (t) => {
     callMethod: (method, argument) => method(argument),
     jobMethod: (method, argument) => method(argument).response(),
     uploadMethod: (method, argument) => method(argument, []),
-    downloadMethod: (method, argument) => collect(method(argument)),
-    duplexMethod: (method, argument) => collect(method(argument, [])),
+    downloadMethod: (method, argument) => Array.fromAsync(method(argument)),
+    duplexMethod: (method, argument) => Array.fromAsync(method(argument, [])),
     watchMethod: (method, argument) => method(argument).recv(),
   };
   for (const [factory, fail] of Object.entries(failures)) {

@@ -5,8 +5,6 @@
 // return at once, and an ability `hang` that never returns.
 
 import assert from "node:assert/strict";
-import { realpathSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 
 import { encode } from "../src/wire/cbor.js";
 import { frames } from "../src/wire/frames.js";
@@ -74,7 +72,7 @@ export async function check(target, limit) {
   }
 }
 
-if (realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   for (const limit of Object.keys(TABLE)) {
     console.log(await check(process.argv[2], limit).then(() => `ok ${limit}`, (error) => ((process.exitCode = 1), `failed ${error.message}`)));
   }

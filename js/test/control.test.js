@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { add } from "../src/jobs/batches.js";
 import { never, pair } from "./apps.js";
-import { collect, configuredHub, crash, eventually, hub, member } from "./network.js";
+import { configuredHub, crash, eventually, hub, member } from "./network.js";
 
 const HOUR = 3_600_000;
 const NIGHTLY = '[hub.jobs.train]\n[hub.schedules.nightly]\njob = "train"\ncron = "0 0 29 2 *"';
@@ -30,7 +30,7 @@ test("run, enqueue and add wait for a batch, and only `after` needs it to succee
   await work((key) => (started.push(key), key === "bad" ? Promise.reject(new Error("broken")) : key));
   await assert.rejects(merge.response(), { reason: "processor-failed", kind: "dependency-failed" });
   assert.equal(await link.join("train", "report").response(), "report");
-  assert.equal((await collect(link.results({ key: "publish" })))[0].error.kind, "dependency-failed");
+  assert.equal((await Array.fromAsync(link.results({ key: "publish" })))[0].error.kind, "dependency-failed");
   assert.deepEqual(started, ["good", "bad", "report"]);
 });
 
@@ -89,14 +89,14 @@ test("results and batches count the outcomes that were evicted", async (t) => {
   await eventually(async () => (await link.batches())[0].lost === 3);
   assert.equal((await link.batches())[0].lostUnsuccessful, 1);
   const results = link.results({ batch: "june", pageSize: 1 });
-  assert.deepEqual([(await collect(results)).map(({ result }) => result), results.lost], [["d", "e"], 3]);
+  assert.deepEqual([(await Array.fromAsync(results)).map(({ result }) => result), results.lost], [["d", "e"], 3]);
 });
 
 test("the count of lost outcomes outlasts a page without it, and starts again with each loop", async () => {
   const pages = [{ lost: 2, next: 1 }, { lost: 3, next: 2 }, {}, {}];
   const { link } = await pair({ abilities: { "NApp.results": () => ({ jobs: [], denied: 0, ...pages.shift() }) } });
   const results = link.results({ batch: "june" });
-  for (const lost of [3, 0]) assert.deepEqual([await collect(results), results.lost], [[], lost]);
+  for (const lost of [3, 0]) assert.deepEqual([await Array.fromAsync(results), results.lost], [[], lost]);
 });
 
 test("no jobs make a batch only with `allowEmpty`, and that batch has succeeded", async (t) => {

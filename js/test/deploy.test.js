@@ -7,7 +7,7 @@ import { test } from "node:test";
 
 import { isUnavailable } from "../src/base/error.js";
 import { start } from "./cli.js";
-import { collect, eventually, gateway, member } from "./network.js";
+import { eventually, gateway, member } from "./network.js";
 import { reservedAddress } from "./port.js";
 import { range } from "./scenario.js";
 
@@ -37,7 +37,7 @@ for (const route of ["directly", "through a gateway"]) {
     const link = via ? await client.reach("server") : peer;
     const runs = [];
     const note = (n) => runs.push(n);
-    const stream = async (n) => assert.deepEqual(await collect(link.stream("cat", n, { input: [n] })), [n]);
+    const stream = async (n) => assert.deepEqual(await Array.fromAsync(link.stream("cat", n, { input: [n] })), [n]);
     const sent = await deployUnder([(n) => link.request("note", n), (n) => link.run("note", n).response(), stream], async () => {
       const server = await member(t, via, "server", { abilities: { note }, jobs: { note } });
       server.stream("cat", (n, { input }) => note(n) && input, { takesInput: true });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { native, never, pair } from "./apps.js";
-import { collect, eventually } from "./network.js";
+import { eventually } from "./network.js";
 import { ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
 
 const ABANDON = "NApp.abandon";
@@ -47,7 +47,7 @@ test("a detached join is named, ends its loop and rejects its response", async (
   request(wire, "NApp.part", 1, { parentId: job.id });
   job.detach();
   job.detach();
-  assert.deepEqual([await named(), await collect(job), warnings], [[job.id], [], []]);
+  assert.deepEqual([await named(), await Array.fromAsync(job), warnings], [[job.id], [], []]);
   await assert.rejects(job.response(), { reason: "detached" });
 });
 

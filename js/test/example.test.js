@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 import { shows, visit } from "./browser.js";
-import { collect, hub, member } from "./network.js";
+import { hub, member } from "./network.js";
 
 function launch(t, file, args, flags = []) {
   const path = fileURLToPath(new URL(`../examples/reports/${file}`, import.meta.url));
@@ -48,6 +48,6 @@ test("a page follows only its own user's job, across a reload and a change of wo
 
   await shows(alice.getByRole("status"), "50 pages for alice");
   await shows(bob.getByRole("status"), "50 pages for bob");
-  const history = await collect((await (await member(t)).connect(target)).history());
+  const history = await Array.fromAsync((await (await member(t)).connect(target)).history());
   assert.deepEqual(history.map(({ key, attempts }) => [key, ...attempts.map(({ end }) => end)]), [["bob", "succeeded"], ["alice", "handed-over", "succeeded"]]);
 });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { collect, crash, eventually, gateway, member, run } from "./network.js";
+import { crash, eventually, gateway, member, run } from "./network.js";
 import { range } from "./scenario.js";
 
 const abilities = { echo: (value) => value };
@@ -34,7 +34,7 @@ test("requests, callbacks, jobs and events pass through a gateway", async (t) =>
   assert.equal(await link.request("back", 7), 7);
   const job = link.run("wait");
   await job.signal("input");
-  assert.deepEqual([await collect(job), await job.response()], [["started"], "input"]);
+  assert.deepEqual([await Array.fromAsync(job), await job.response()], [["started"], "input"]);
   const events = await link.subscribe("clock:*");
   worker.emit("clock:tick", 1);
   assert.deepEqual((await events.next()).value, { name: "clock:tick", payload: 1 });
@@ -104,7 +104,7 @@ test("a subscription ends on dropped if this app does not restore the link", asy
   await link.request("echo");
   const events = await worker.links.get("caller").subscribe("tick");
   await caller.close();
-  assert.deepEqual([await collect(events), [...worker.links.keys()]], [[], ["gateway"]]);
+  assert.deepEqual([await Array.fromAsync(events), [...worker.links.keys()]], [[], ["gateway"]]);
 });
 
 test("a direct connection takes over from the gateway, and the gateway when it is lost", async (t) => {

@@ -5,7 +5,6 @@ import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
 import { made } from "./apps.js";
-import { collect } from "./network.js";
 import { reservedAddress } from "./port.js";
 
 for (const forever of [false, true]) {
@@ -22,7 +21,7 @@ for (const forever of [false, true]) {
     for (const headers of [new Headers(expected), new Map(Object.entries(expected)), withGetter]) {
       assert.deepEqual(await link.request("call", {}, { headers }), expected);
       assert.deepEqual(await link.run("job", {}, { headers }).response(), expected);
-      assert.deepEqual(await collect(link.stream("download", {}, { headers })), [expected]);
+      assert.deepEqual(await Array.fromAsync(link.stream("download", {}, { headers })), [expected]);
       assert.deepEqual(await link.watch("download", {}, { headers }).recv(), expected);
       assert.deepEqual(await link.watch("download", {}, { headers: () => headers }).recv(), expected);
     }

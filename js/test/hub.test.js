@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { collect, crash, eventually, hub, member, run } from "./network.js";
+import { crash, eventually, hub, member, run } from "./network.js";
 
 /** Checkpoints each input, until it is `finish` or `fail`. */
 async function* train(_, { attempt, key, lastCheckpoint, inputs, checkpoint, log, signal }) {
@@ -52,7 +52,7 @@ test("jobs are accepted without a worker, listed in pages, and run in order late
   assert.equal((await link.enqueue("train", 2, { key: "b" })).stage, "queued");
   await link.enqueue("train", 3, { key: "c" });
   await assert.rejects(link.run("trian", 1, { key: "a" }).accepted(), { kind: "not-found" });
-  assert.deepEqual((await collect(link.history({ stages: ["queued"], pageSize: 2 }))).map(({ key }) => key), ["c", "b", "a"]);
+  assert.deepEqual((await Array.fromAsync(link.history({ stages: ["queued"], pageSize: 2 }))).map(({ key }) => key), ["c", "b", "a"]);
   assert.equal(await link.status("train", "unknown"), undefined);
   const seen = [];
   await worker("one", (n) => (seen.push(n), seen));
@@ -172,7 +172,7 @@ test("log and retry find a job by its key or a handle, and do not guess among na
   await assert.rejects(link.retry({ key: "k" }), { message: "2 jobs have the key `k`: give the job's `name` or `id`" });
   await assert.rejects(link.log({ key: "unknown" }), { kind: "not-found" });
   await assert.rejects(link.log({}), TypeError);
-  for (const maxAgeMs of [60_000.5, Infinity]) assert.equal((await collect(link.history({ maxAgeMs }))).length, 2);
+  for (const maxAgeMs of [60_000.5, Infinity]) assert.equal((await Array.fromAsync(link.history({ maxAgeMs }))).length, 2);
 });
 
 test("enqueue delivers headers and reports whether it created the job, and the record names who aborted and retried it", async (t) => {
@@ -213,7 +213,7 @@ test("a job is found by its key behind more than 1000 others", async (t) => {
     await link.controlJob({ key }, "abort");
     assert.equal((await link.status("train", key)).stage, "aborted");
   }
-  assert.equal((await collect(link.history({ stages: ["queued"] }))).length, 1099);
+  assert.equal((await Array.fromAsync(link.history({ stages: ["queued"] }))).length, 1099);
 });
 
 test("results and progress keep the value of a big integer", async (t) => {
@@ -251,7 +251,7 @@ test("while the hub is down every call ends by its timeout, and an idle caller r
   await Promise.all([
     ...["jobs", "queues", "members", "introduce"].map((method) => link[method](options)),
     ...["log", "retry"].map((method) => link[method](job, options)),
-    ...["history", "results"].map((method) => collect(link[method]({}, options))),
+    ...["history", "results"].map((method) => Array.fromAsync(link[method]({}, options))),
     ...[{}, { key: "k" }].map((more) => link.run("train", {}, { ...options, ...more }).accepted()),
     ...[{}, { priority: 1 }].map((more) => link.enqueue("train", {}, { ...options, key: "k", ...more })),
     link.join("train", "k", options).response(),
@@ -264,7 +264,7 @@ test("while the hub is down every call ends by its timeout, and an idle caller r
   ].map((call) => assert.rejects(call, { reason: "timeout" })));
   await server.restart();
   await idle.online();
-  assert.deepEqual(await collect(idle.history()), []);
+  assert.deepEqual(await Array.fromAsync(idle.history()), []);
 });
 
 test("a permanent failure is not retried", async (t) => {

@@ -5,7 +5,6 @@ import { once } from "node:events";
 import { test } from "node:test";
 
 import { native, never } from "./apps.js";
-import { collect } from "./network.js";
 import { ack, ofType, range, request, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
 
 const abilities = { never, echo: (value) => value };
@@ -131,7 +130,7 @@ async function* farewell({ draining }) {
 for (const [what, handler, options] of [
   ["the output", farewell],
   ["the parts", farewell, { target: "feed" }],
-  ["the input", ({ draining, input }) => once(draining, "abort").then(() => collect(input)), { takesInput: true }],
+  ["the input", ({ draining, input }) => once(draining, "abort").then(() => Array.fromAsync(input)), { takesInput: true }],
 ]) {
   test(`12.4: a drain waits 15 s offline for ${what} of a handler that watches it`, async (t) => {
     const stream = await drainStream(t, handler, options);

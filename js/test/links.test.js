@@ -60,8 +60,7 @@ test("what makes no sense is passed over, and answered where an answer is due", 
 });
 
 test("input is never dropped, and the last report arrives before the result", async () => {
-  let goOn;
-  const told = new Promise((resolve) => (goOn = resolve));
+  const { promise: told, resolve: goOn } = Promise.withResolvers();
   const jobs = {
     async sum(_, { inputs }) {
       await told;
@@ -105,8 +104,7 @@ test("a job that waits for nothing can be aborted", async () => {
 });
 
 test("every point of a paused handler goes on when it is resumed", async () => {
-  let isPaused;
-  const paused = new Promise((resolve) => (isPaused = resolve));
+  const { promise: paused, resolve: isPaused } = Promise.withResolvers();
   const jobs = {
     async two(_, context) {
       context.progress("runs");

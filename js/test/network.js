@@ -79,12 +79,6 @@ export async function member(t, target, name, options) {
   return app;
 }
 
-export async function collect(iterable) {
-  const items = [];
-  for await (const item of iterable) items.push(item);
-  return items;
-}
-
 /** Polls until `check` resolves with a truthy value, and returns that. */
 export async function eventually(check, interval = 5) {
   for (const deadline = Date.now() + 30_000; Date.now() < deadline; ) {

@@ -90,8 +90,7 @@ const SECURE = {
     });
   },
   async "an accepted tls:// connection"(t, credentials) {
-    let accept;
-    const accepted = new Promise((resolve) => (accept = resolve));
+    const { promise: accepted, resolve: accept } = Promise.withResolvers();
     const wrapped = t.mock.method(tls.Server.prototype, "emit");
     const server = await listen("tls://127.0.0.1:0", { tls: credentials, options: {}, unregistered: { add: () => () => {} }, accept });
     t.after(server.close);

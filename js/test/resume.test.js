@@ -10,7 +10,7 @@ import { downloadMethod, resume } from "nacp/client";
 import { ClientApp } from "../src/client/client-app.js";
 import { CANCEL } from "../src/wire/segment.js";
 import { pair } from "./apps.js";
-import { collect, crash } from "./network.js";
+import { crash } from "./network.js";
 import { range, settled, virtualTime, watch as observe } from "./scenario.js";
 import { Server } from "./stream-server.js";
 
@@ -158,7 +158,7 @@ test("17.10.3: a download that has succeeded in time may be read after its timeo
   await server.succeed();
   await advance(900);
   await app.close();
-  assert.deepEqual(await collect(items), [1, 2]);
+  assert.deepEqual(await Array.fromAsync(items), [1, 2]);
 });
 
 for (const owner of ["own", "inner"]) {
@@ -280,7 +280,7 @@ test("an error of the function ends it, even one that would reopen a download", 
     if (last !== 1) return count();
     throw thrown;
   };
-  const outcome = collect(resume(open)).catch((error) => error);
+  const outcome = Array.fromAsync(resume(open)).catch((error) => error);
   await server.send(1);
   await server.respond(...INTERRUPTED);
   await advance(100);
@@ -310,7 +310,7 @@ test("a wrong function gives a TypeError, and each request that it has made is a
 test("17.10.4: a later download cannot use another connection, whose user may differ", async (t) => {
   const { server, advance, count } = await page(t);
   const other = new ClientApp({});
-  const outcome = collect(resume((last) => (last ? other.server.stream("count") : count()))).catch((error) => error);
+  const outcome = Array.fromAsync(resume((last) => (last ? other.server.stream("count") : count()))).catch((error) => error);
   await server.send(1);
   await server.respond(...INTERRUPTED);
   await advance(100);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { native, pair } from "./apps.js";
-import { collect, configuredHub, eventually, hub, member } from "./network.js";
+import { configuredHub, eventually, hub, member } from "./network.js";
 import { ack, ofType, request, requestsTo, scenario, settled } from "./scenario.js";
 
 const UNSUPPORTED = { reason: "processor-rejected", kind: "unsupported" };
@@ -66,7 +66,7 @@ test("a scheduled job survives a restart of its hub, and is aborted there", asyn
   await server.restart();
   await aborting;
   await assert.rejects(job.response(), { kind: "aborted" });
-  assert.deepEqual((await collect(link.history())).map(({ stage, priority }) => [stage, priority]), [["aborted", 3]]);
+  assert.deepEqual((await Array.fromAsync(link.history())).map(({ stage, priority }) => [stage, priority]), [["aborted", 3]]);
 });
 
 test("a resubmission keeps the options", async (t) => {
@@ -108,8 +108,8 @@ test("a worker refuses a job with options, and every request for a hub, without 
     link.run("train", {}, { key: "k", delay: 1 }).response(),
     link.enqueue("train", {}, { key: "k", batch: "june" }),
     link.add("train", [{ key: "k" }]),
-    collect(link.history({ batch: "june" })),
-    collect(link.results()),
+    Array.fromAsync(link.history({ batch: "june" })),
+    Array.fromAsync(link.results()),
     link.select({}, "abort"),
     link.batches(),
     link.pauseQueue("train"),

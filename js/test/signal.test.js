@@ -6,7 +6,6 @@ import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
 import { made, native, pair } from "./apps.js";
-import { collect } from "./network.js";
 import { reservedAddress } from "./port.js";
 import { ack, ofType, scenario, settled } from "./scenario.js";
 
@@ -20,7 +19,7 @@ const startAll = (link, signal) => [
   link.run("job", {}, { signal }).response(),
   link.run("job", {}, { signal, key: "k" }).accepted(),
   link.join("job", "other", { signal }).response(),
-  collect(link.stream("stream", {}, { signal })),
+  Array.fromAsync(link.stream("stream", {}, { signal })),
   link.subscribe("a:*", { signal }),
 ];
 const rejectAll = (promises) => Promise.all(promises.map((promise) => assert.rejects(promise, isMine)));
@@ -76,8 +75,7 @@ test("transmitted requests end while offline, and the peer is told when it retur
 });
 
 test("a job without a key is aborted, and one with a key continues", async () => {
-  let finish;
-  const finished = new Promise((resolve) => (finish = resolve));
+  const { promise: finished, resolve: finish } = Promise.withResolvers();
   const signals = [];
   const { link } = await pair({ jobs: { job: (_, { signal }) => (signals.push(signal), finished) } });
   const controller = new AbortController();
@@ -85,29 +83,28 @@ test("a job without a key is aborted, and one with a key continues", async () =>
   await jobs[1].accepted();
   controller.abort(REASON);
   await Promise.all([once(signals[0], "abort"), rejectAll(jobs.map((job) => job.response()))]);
-  assert.deepEqual(await Promise.all(jobs.map(collect)), [[], []]);
+  assert.deepEqual(await Promise.all(jobs.map((job) => Array.fromAsync(job))), [[], []]);
   finish("done");
   assert.deepEqual([await link.join("job", "k").response(), signals[1].aborted], ["done", false]);
 });
 
 test("the loop over a stream throws instead of yielding the items that have arrived, and both ends are closed", async () => {
   const { link, worker } = await pair();
-  let [onoutput, oninput] = [];
-  const closed = [new Promise((resolve) => (onoutput = resolve)), new Promise((resolve) => (oninput = resolve))];
+  const [outputClosed, inputClosed] = [Promise.withResolvers(), Promise.withResolvers()];
   worker.stream("count", async function* () {
     try {
       for (let n = 0; ; n++) yield n;
     } finally {
-      onoutput();
+      outputClosed.resolve();
     }
   }, { takesInput: true });
   const controller = new AbortController();
-  const job = link.stream("count", {}, { signal: controller.signal, input: new ReadableStream({ cancel: oninput }) });
+  const job = link.stream("count", {}, { signal: controller.signal, input: new ReadableStream({ cancel: inputClosed.resolve }) });
   const items = job[Symbol.asyncIterator]();
   assert.equal((await items.next()).value, 0);
   controller.abort(null);
   for (const read of [items.next(), job.response()]) await assert.rejects(read, (reason) => reason === null);
-  await Promise.all(closed);
+  await Promise.all([outputClosed.promise, inputClosed.promise]);
 });
 
 test("the loop over a subscription throws, and the peer stops sending", async (t) => {
@@ -115,7 +112,7 @@ test("the loop over a subscription throws, and the peer stops sending", async (t
   const subscribing = link.subscribe("a:*", { signal: controller.signal });
   const subscribe = await wire.hearsType("subscribe");
   wire.answer(subscribe);
-  const reading = collect(await subscribing);
+  const reading = Array.fromAsync(await subscribing);
   controller.abort(REASON);
   await assert.rejects(reading, isMine);
   assert.deepEqual([(await wire.hearsType("unsubscribe")).payload, listeners(controller.signal)], [{ targetSubId: subscribe.id }, 0]);

@@ -11,13 +11,12 @@ import { PassThrough, Readable, Writable } from "node:stream";
 import { test } from "node:test";
 
 import { pair, until } from "./apps.js";
-import { collect } from "./network.js";
 import { settled } from "./scenario.js";
 
 const INCOMPLETE = { kind: "incomplete" };
 const letters = () => Readable.from(["a", "b", "c"]);
 const webLetters = () => Readable.toWeb(letters());
-const join = async (items) => (await collect(items)).map((item) => Buffer.from(item)).join("");
+const join = async (items) => (await Array.fromAsync(items)).map((item) => Buffer.from(item)).join("");
 
 /** `upload` resolves with the text that the handler has read. Its job is queued, and so has no credit, until `start` is called. */
 async function queued() {
@@ -162,7 +161,7 @@ const used = async (source, use) => (await use(source), source);
 const unfinished = (text) => used(new PassThrough(), (stream) => stream.write(text));
 
 for (const [name, create] of Object.entries({
-  "a Node stream that was read to its end": () => used(letters(), collect),
+  "a Node stream that was read to its end": () => used(letters(), Array.fromAsync),
   "a Node stream that has been flowing": async () => (await used(await unfinished("a"), (stream) => once(stream, "data"))).end(),
   "a Node stream that a full pipe has paused": () => used(letters(), (stream) => {
     stream.pipe(new Writable({ highWaterMark: 1, write() {} }));
@@ -177,13 +176,13 @@ for (const [name, create] of Object.entries({
   },
   "a readline interface that has emitted a line": async () => used(createInterface(await unfinished("a\n")), (lines) => once(lines, "line")),
   "a readline interface that has closed": () => used(createInterface(letters()), (lines) => once(lines, "close")),
-  "a ReadableStream that was read to its end": () => used(webLetters(), collect),
+  "a ReadableStream that was read to its end": () => used(webLetters(), Array.fromAsync),
   "a ReadableStream that was cancelled": () => used(new Response("abc").body, (stream) => stream.cancel()),
   "a ReadableStream that has ended with its header": () => used(
     new ReadableStream({ start: (controller) => (controller.enqueue("a"), controller.close()) }),
     async (stream) => (await used(stream.getReader(), (reader) => reader.read())).releaseLock(),
   ),
-  "the iterator of a Node stream that was read to its end": async () => (await used(letters(), collect)).iterator(),
+  "the iterator of a Node stream that was read to its end": async () => (await used(letters(), Array.fromAsync)).iterator(),
 })) {
   test(`${name} fails the job`, async (t) => {
     const { upload, download } = await running();
@@ -195,7 +194,7 @@ for (const [name, create] of Object.entries({
 test("an empty source that has ended is complete", async () => {
   const { upload } = await running();
   const inputs = [
-    await used(Readable.from([]), collect),
+    await used(Readable.from([]), Array.fromAsync),
     await used(createInterface(Readable.from([])), (lines) => once(lines, "close")),
     new ReadableStream({ start: (controller) => controller.close() }),
   ];
@@ -217,7 +216,7 @@ test("a second reader of a Node stream fails the job", async () => {
   const { upload, start } = await queued();
   const input = letters();
   const text = upload(input);
-  await collect(input);
+  await Array.fromAsync(input);
   start();
   await assert.rejects(text, INCOMPLETE);
 });

@@ -5,7 +5,7 @@ import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { collect, member, tempFolder } from "./network.js";
+import { member, tempFolder } from "./network.js";
 import { open } from "./page.js";
 
 test("a page uploads a Blob, reads it back across a reconnect, and serves streams itself", async (t) => {
@@ -32,7 +32,7 @@ test("a page uploads a Blob, reads it back across a reconnect, and serves stream
     }, address);
     assert.deepEqual(echoed, { isSame: true, resumed: true });
     const link = worker.links.get("page");
-    assert.deepEqual(await collect(link.stream("cat", {}, { input: [1, "two"] })), [1, "two"]);
+    assert.deepEqual(await Array.fromAsync(link.stream("cat", {}, { input: [1, "two"] })), [1, "two"]);
     for await (const item of link.stream("ones")) if (item === 1) break;
     await page.evaluate(() => globalThis.cancelled);
   });
@@ -40,7 +40,7 @@ test("a page uploads a Blob, reads it back across a reconnect, and serves stream
 
 test("a page's upload fails if its stream was cancelled or consumed, but not if that is empty", async (t) => {
   const worker = await member(t, undefined, "worker");
-  worker.stream("size", async (_, { input }) => Buffer.concat(await collect(input)).length, { takesInput: true });
+  worker.stream("size", async (_, { input }) => Buffer.concat(await Array.fromAsync(input)).length, { takesInput: true });
   const address = await worker.listen("ws://127.0.0.1:0");
   await open("<!doctype html>", async (page) => {
     const outcomes = await page.evaluate(async (address) => {
@@ -57,7 +57,7 @@ test("a page's upload fails if its stream was cancelled or consumed, but not if 
 
 test("a page uploads a chosen file, also one of another frame, and fails if that has been deleted or changed", async (t) => {
   const worker = await member(t, undefined, "worker", { limits: { maxMessageBytes: 20_000 } });
-  worker.stream("size", async (_, { input }) => Buffer.concat(await collect(input)).length, { takesInput: true });
+  worker.stream("size", async (_, { input }) => Buffer.concat(await Array.fromAsync(input)).length, { takesInput: true });
   const [address, folder] = [await worker.listen("ws://127.0.0.1:0"), await tempFolder(t)];
   const paths = ["whole", "empty", "deleted", "changed"].map((name) => join(folder, name));
   await Promise.all(paths.map((path) => writeFile(path, new Uint8Array(path === paths[1] ? 0 : 1e6))));

@@ -18,7 +18,7 @@ import { Pages } from "../src/streams/pages.js";
 import { BLOCKED, END, RESET, encodeSegment, parseSegment } from "../src/wire/segment.js";
 
 const [KIB, MIB] = [1 << 10, 1 << 20];
-const hex = (text) => Uint8Array.from(Buffer.from(text.replaceAll(" ", ""), "hex"));
+const hex = (text) => Uint8Array.fromHex(text.replaceAll(" ", ""));
 const content = (offset, data, flags = 0) => ({ flags, offset, data: hex(data) });
 
 function outflowOf(items, credit) {

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 
 import { cli } from "./cli.js";
-import { collect, gateway, member, run, server } from "./network.js";
+import { gateway, member, run, server } from "./network.js";
 
 /** Items below a segment, above one, and above the first window. */
 const CHUNKS = Array.from({ length: 60 }, (_, n) => randomBytes([1, 64, 5000, 70_000, 300_000][n % 5]));
@@ -36,17 +36,17 @@ async function pipe(t, handler, chunks) {
   const child = spawn(cli, ["call", `worker@${await worker.listen("127.0.0.1:0")}`, "work", "--pipe"]);
   t.after(() => child.kill("SIGKILL"));
   child.stdin.on("error", () => {}).end(Buffer.concat(chunks));
-  const [output, errors, [code]] = await Promise.all([collect(child.stdout), collect(child.stderr), once(child, "close")]);
+  const [output, errors, [code]] = await Promise.all([Array.fromAsync(child.stdout), Array.fromAsync(child.stderr), once(child, "close")]);
   return { output, errors: errors.join(""), code };
 }
 
 for (const scheme of ["", "ws://"]) {
   test(`a Rust handler returns each item once and in order across cuts of ${scheme || "TCP"}`, async (t) => {
     const { link } = await rustWorker(t, scheme);
-    const output = await collect(cutting(link.stream("cat", {}, { input: CHUNKS }), link));
+    const output = await Array.fromAsync(cutting(link.stream("cat", {}, { input: CHUNKS }), link));
     assert.deepEqual(output.map(({ length }) => length), CHUNKS.map(({ length }) => length));
     assert.deepEqual([checksum(output), link.resumed], [checksum(CHUNKS), true]);
-    assert.deepEqual(await collect(link.stream("cat", {}, { input: [] })), []);
+    assert.deepEqual(await Array.fromAsync(link.stream("cat", {}, { input: [] })), []);
   });
 }
 
@@ -71,7 +71,7 @@ test("17.5: a reset, a stop, an abort and a restart each end a Rust handler's jo
     assert.equal((await job[Symbol.asyncIterator]().next()).done, false);
     return job;
   };
-  await assert.rejects(collect(await started(failing)), { message: "disk" });
+  await assert.rejects(Array.fromAsync(await started(failing)), { message: "disk" });
   const [stopped, aborted, lost] = await Promise.all([endless, endless, endless].map(started));
   await stopped[Symbol.asyncIterator]().return();
   await assert.rejects(stopped.response(), { reason: "processor-failed" });
@@ -79,7 +79,7 @@ test("17.5: a reset, a stop, an abort and a restart each end a Rust handler's jo
   await assert.rejects(aborted.response(), { kind: "aborted" });
   await worker.kill();
   await worker.restart();
-  await assert.rejects(collect(lost), { reason: "session-lost" });
+  await assert.rejects(Array.fromAsync(lost), { reason: "session-lost" });
 });
 
 test("a Rust caller pipes bytes through a handler across cuts", async (t) => {
@@ -111,7 +111,7 @@ test("streams pass a Rust gateway across cuts", async (t) => {
   const [worker, caller] = [await member(t, target, "worker"), await member(t, target, "caller")];
   worker.stream("cat", (_, { input }) => input, { takesInput: true });
   const job = (await caller.reach("worker")).stream("cat", {}, { input: CHUNKS });
-  assert.equal(checksum(await collect(cutting(job, caller.links.get("gateway")))), checksum(CHUNKS));
+  assert.equal(checksum(await Array.fromAsync(cutting(job, caller.links.get("gateway")))), checksum(CHUNKS));
 });
 
 test("17.9: a watch through a Rust gateway moves to its server's successor", async (t) => {

@@ -10,7 +10,6 @@ import { NApp, RequestError } from "../nacp.js";
 import { CANCEL, END, RESET, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../src/wire/segment.js";
 import { Wire, WireApp, dialled, made, native, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
-import { collect } from "./network.js";
 import { ack, ofType, responseTo, settled } from "./scenario.js";
 
 const MIB = 1 << 20;
@@ -21,8 +20,8 @@ const KIB_ITEM = "x".repeat(1017);
 const FIVE = [0, 0, 0, 1, 5];
 
 function gate() {
-  let open;
-  return Object.assign(new Promise((resolve) => (open = resolve)), { open });
+  const { promise, resolve } = Promise.withResolvers();
+  return Object.assign(promise, { open: resolve });
 }
 
 /** An endless source that counts its items, and has a promise that it is `closed`. */
@@ -93,8 +92,8 @@ test("any kind of iterable is an input", async () => {
   const { link } = await serving();
   const items = [1, "two", { three: Uint8Array.of(3) }];
   const sources = [items, items.map(async (item) => item), Readable.from(items), Readable.toWeb(Readable.from(items)), link.stream("cat", {}, { input: items })];
-  for (const input of sources) assert.deepEqual(await collect(link.stream("cat", {}, { input })), items);
-  assert.deepEqual(await collect(link.stream("cat", {}, { input: [] })), []);
+  for (const input of sources) assert.deepEqual(await Array.fromAsync(link.stream("cat", {}, { input })), items);
+  assert.deepEqual(await Array.fromAsync(link.stream("cat", {}, { input: [] })), []);
   for (const input of ["text", Uint8Array.of(1), 5, null]) assert.throws(() => link.stream("cat", {}, { input }), TypeError);
 });
 
@@ -112,7 +111,7 @@ test("output, progress and the result are separate", async () => {
     return "done";
   });
   const job = link.stream("work", 1, { headers: { h: "2" } });
-  assert.deepEqual(await Promise.all([job.response(), collect(job), collect(job.progress)]), ["done", [1, "2"], ["half"]]);
+  assert.deepEqual(await Promise.all([job.response(), Array.fromAsync(job), Array.fromAsync(job.progress)]), ["done", [1, "2"], ["half"]]);
 });
 
 test("both streams flow at once, and concurrent reads keep their order", async () => {
@@ -199,7 +198,7 @@ test("17.1.6: a plain caller reads the output as parts, one at a time", async ()
   const { link } = await serving(() => output);
   const job = link.run("work");
   assert.equal((await job.next()).value, KIB_ITEM);
-  await collect(link.stream("cat", {}, { input: [] }));
+  await Array.fromAsync(link.stream("cat", {}, { input: [] }));
   assert.equal(output.count, 2);
   await Promise.all([job.abort(), output.closed]);
   await assert.rejects(job.response(), { kind: "aborted" });
@@ -208,7 +207,7 @@ test("17.1.6: a plain caller reads the output as parts, one at a time", async ()
 test("17.1.6: a foreign caller reads the output as progress, also beyond the backlog's cap", async () => {
   const { address } = await serving(() => [1, 2, 3].values(), {}, { limits: { queueMaxCount: 1 } });
   const job = (await made(FieldApp, "foreign").connect(`worker@${address}`)).run("work");
-  assert.deepEqual([await collect(job), await job.response()], [[1, 2, 3], null]);
+  assert.deepEqual([await Array.fromAsync(job), await job.response()], [[1, 2, 3], null]);
 });
 
 test("17.1.5: the success of a foreign app is not an empty output", async () => {
@@ -218,7 +217,7 @@ test("17.1.5: the success of a foreign app is not an empty output", async () => 
   await wire.admit({ isGateway: false, decl: { events: [], abilities: [] } });
   const job = (await connecting).stream("any");
   wire.answer(await wire.hears(({ meta }) => meta.target === "NApp.stream"));
-  await assert.rejects(collect(job), { kind: "unsupported" });
+  await assert.rejects(Array.fromAsync(job), { kind: "unsupported" });
 });
 
 test("17.2.1: the caller's first segment follows the worker's, and small items share it", async (t) => {
@@ -245,7 +244,7 @@ test("17.3.1: a stream that nobody reads stops its source after one window, and 
   const { link } = await serving(() => output, TAKES_INPUT);
   link.stream("work", {}, { input });
   await until(() => input.count >= 64 && output.count >= 64);
-  assert.deepEqual([await collect(link.stream("cat", {}, { input: [1] })), input.count, output.count], [[1], 64, 64]);
+  assert.deepEqual([await Array.fromAsync(link.stream("cat", {}, { input: [1] })), input.count, output.count], [[1], 64, 64]);
 });
 
 test("17.3.3: an item may have the receiver's maximum size, and a larger one fails its job", async () => {
@@ -260,14 +259,14 @@ test("17.7.6: items of half the memory take turns", async () => {
   const settings = { limits: { memoryMax: 2 * MIB } };
   const { link } = await serving(undefined, {}, settings, settings);
   const input = [new Uint8Array(MIB - 5)];
-  assert.deepEqual(await Promise.all([1, 2, 3].map(() => collect(link.stream("cat", {}, { input })))), [input, input, input]);
+  assert.deepEqual(await Promise.all([1, 2, 3].map(() => Array.fromAsync(link.stream("cat", {}, { input })))), [input, input, input]);
 });
 
 test("17.7.3: streams that nobody reads cause no eviction, and leave memory for one that is read", async () => {
   const { link } = await serving(endless, {}, {}, { limits: { memoryMax: 4 * MIB } });
   for (let n = 0; n < 100; n++) link.stream("work");
   const input = [new Uint8Array(MIB / 4)];
-  assert.deepEqual(await collect(link.stream("cat", {}, { input })), input);
+  assert.deepEqual(await Array.fromAsync(link.stream("cat", {}, { input })), input);
 });
 
 test("17.7.8: a caller at its memory limit refuses the next stream, and keeps its link", async () => {
@@ -275,13 +274,13 @@ test("17.7.8: a caller at its memory limit refuses the next stream, and keeps it
   const jobs = Array.from({ length: 48 }, () => link.stream("work"));
   const input = idle();
   const refused = [link.stream("cat", {}, { input }), ...Array.from({ length: 1000 }, () => link.stream("cat", {}, { input: [] }))];
-  const errors = await Promise.all(refused.map((job) => collect(job).catch(({ reason, payload }) => `${reason} ${payload?.isUnavailable}`)));
+  const errors = await Promise.all(refused.map((job) => Array.fromAsync(job).catch(({ reason, payload }) => `${reason} ${payload?.isUnavailable}`)));
   assert.deepEqual(new Set(errors), new Set(["processor-rejected true"]));
   await input.closed;
   for (const job of jobs) assert.equal((await job[Symbol.asyncIterator]().next()).value, KIB_ITEM);
   await jobs[0].abort();
   await assert.rejects(jobs[0].response(), { kind: "aborted" });
-  assert.deepEqual(await collect(link.stream("cat", {}, { input: [1] })), [1]);
+  assert.deepEqual(await Array.fromAsync(link.stream("cat", {}, { input: [1] })), [1]);
 });
 
 test("17.3.5: a violation or an undecodable item fails the handler's job, and leaves the link", async () => {
@@ -369,13 +368,13 @@ test("17.5.2: `end` completes the output before the response, whatever that says
   const { wire, job, request, say } = await wiredJob();
   say({ flags: WORKER | STOP | END, offset: 5, data: FIVE });
   say({ flags: WORKER | STOP, data: FIVE });
-  assert.deepEqual(await collect(job), [5, 5]);
+  assert.deepEqual(await Array.fromAsync(job), [5, 5]);
   const late = await wiredJob();
   late.say({ flags: WORKER | STOP | END, data: FIVE });
   late.wire.answer(late.request, { error: "lost" }, { isOk: false, whyNotOk: "processor-failed" });
   await assert.rejects(late.job.response(), { message: "lost" });
   wire.answer(request, "done");
-  assert.deepEqual([await job.response(), await collect(late.job)], ["done", [5]]);
+  assert.deepEqual([await job.response(), await Array.fromAsync(late.job)], ["done", [5]]);
 });
 
 test("17.5.2: after `end`, neither leaving the loop nor the end of a watch sends a signal", async () => {
@@ -385,7 +384,7 @@ test("17.5.2: after `end`, neither leaving the loop nor the end of a watch sends
   const watch = link.watch("level");
   const { payload: [{ id }] } = await wire.hears(({ payload }) => payload?.[0]?.name === "level");
   say({ id, flags: WORKER | STOP | END, data: FIVE });
-  assert.deepEqual(await collect(watch), [5]);
+  assert.deepEqual(await Array.fromAsync(watch), [5]);
   await flushed();
   assert.deepEqual(ofType(wire, "signal"), []);
 });
@@ -411,7 +410,7 @@ test("17.2: a caller ignores a worker's `reset`", async () => {
   say({ flags: WORKER | STOP | RESET, data: FIVE });
   say({ flags: WORKER | STOP, offset: 5, data: FIVE });
   wire.answer(request);
-  assert.deepEqual(await collect(job), [5, 5]);
+  assert.deepEqual(await Array.fromAsync(job), [5, 5]);
 });
 
 test("17.6: the loop throws the error of a source even if the handler has succeeded without reading that far", async () => {
@@ -430,7 +429,7 @@ test("17.5.2: a source that fails after `end` does not fail the job", async () =
   const input = { [Symbol.asyncIterator]: () => ({ next: () => read.then(() => assert.fail("disk")) }) };
   const { wire, job, request, say } = await wiredJob({ input });
   say({ flags: WORKER | END, credit: 100, data: FIVE });
-  assert.deepEqual(await collect(job), [5]);
+  assert.deepEqual(await Array.fromAsync(job), [5]);
   read.open();
   await settled();
   wire.answer(request, "done");
@@ -545,11 +544,11 @@ test("17.2: a caller ignores the flag 32 and the status key `isCancellable`", as
   say({ flags: WORKER | STOP | 32 });
   say({ flags: WORKER | STOP | 32, data: FIVE });
   wire.answer(request);
-  assert.deepEqual(await collect(job), [5]);
+  assert.deepEqual(await Array.fromAsync(job), [5]);
 });
 
 test("17.2: a worker ignores the flag 32 and the opening's key `awaitsStart`", async () => {
-  const { wire, open } = await wiredWorker((_, { input }) => collect(input));
+  const { wire, open } = await wiredWorker((_, { input }) => Array.fromAsync(input));
   const response = open({ id: 8, awaitsStart: true });
   assert.equal(parseSegment((await hearsSegment(wire, ({ id }) => id === 8)).payload).flags, WORKER);
   saySegment(wire, { id: 8, flags: END | 32, data: FIVE });
@@ -562,14 +561,14 @@ test("17.5.6: a waiting read or write is a pause point, and fails after an abort
   const input = new PassThrough({ objectMode: true });
   const [writing, reading] = [link.stream("work"), link.stream("cat", {}, { input })];
   await until(() => output.count === 64);
-  await collect(link.stream("cat", {}, { input: [] }));
+  await Array.fromAsync(link.stream("cat", {}, { input: [] }));
   for (const job of [writing, reading]) await link.steer(job, "pause");
   input.end(1);
   const items = truncated(writing);
-  await collect(link.stream("cat", {}, { input: [] }));
+  await Array.fromAsync(link.stream("cat", {}, { input: [] }));
   assert.deepEqual([writing.state.isPaused, reading.state.isPaused, output.count], [true, true, 64]);
   await Promise.all([writing.abort(), reading.resume(), output.closed]);
-  assert.deepEqual([await items, await collect(reading)], [[...Array(64).fill(KIB_ITEM), "aborted"], [1]]);
+  assert.deepEqual([await items, await Array.fromAsync(reading)], [[...Array(64).fill(KIB_ITEM), "aborted"], [1]]);
 });
 
 test("a paused read fails when its handler returns", async () => {
@@ -595,7 +594,7 @@ test("drain refuses new streams, and waits for a running one", async () => {
   const drained = worker.drain();
   await assert.rejects(link.stream("cat").response(), { message: "the worker is draining" });
   input.end(1);
-  assert.deepEqual([await drained, await collect(job)], [true, [1]]);
+  assert.deepEqual([await drained, await Array.fromAsync(job)], [true, [1]]);
 });
 
 test("closing an app cuts its streams short on both sides, and frees their memory", async () => {

@@ -11,12 +11,12 @@ import { test } from "node:test";
 import { connect, duplexMethod, uploadMethod } from "../client.js";
 import { NApp } from "../nacp.js";
 import { Wire, made, native } from "./apps.js";
-import { collect, gateway, member, server, tempFolder } from "./network.js";
+import { gateway, member, server, tempFolder } from "./network.js";
 import { ack, ofType, requestsTo, settled } from "./scenario.js";
 import { BLOCKED, END, SEGMENT, WORKER, encodeSegment, parseSegment } from "../src/wire/segment.js";
 
 const PIECE = 32 << 10;
-const lengths = async (_, { input }) => (await collect(input)).map(({ length }) => length);
+const lengths = async (_, { input }) => (await Array.fromAsync(input)).map(({ length }) => length);
 
 async function linkTo(t, handler, options) {
   const worker = await member(t, undefined, "worker", options);
@@ -62,7 +62,7 @@ test("a generated method takes a Blob with or without arguments, and returns byt
   for (const first of [[], [undefined], [{ name: "a" }]]) {
     const reports = [];
     const job = cat(...first, new File(["abc"], "a.txt"), { onuploaded: (count) => reports.push(count) });
-    const items = await collect(job);
+    const items = await Array.fromAsync(job);
     await job.response();
     assert.deepEqual([items, items[0].buffer.constructor, reports], [[Uint8Array.of(97, 98, 99)], ArrayBuffer, [3]]);
   }
@@ -143,7 +143,7 @@ for (const [route, reach] of [["at a Rust worker", rustWorker], ["through a gate
       if (count >= cuts[0] && cuts.shift()) for (const { channel } of app.links.values()) channel?.close();
     }
     const job = link.stream("cat", {}, { input: new Blob([bytes]), onuploaded });
-    assert.ok(Buffer.concat(await collect(job)).equals(bytes));
+    assert.ok(Buffer.concat(await Array.fromAsync(job)).equals(bytes));
     await job.response();
     assert.deepEqual([reports, reports.at(-1), cuts], [[...new Set(reports)].sort((one, other) => one - other), 3e6, []]);
   });
@@ -156,7 +156,7 @@ test("a file that changes during its upload fails the job and the handler's loop
   const link = await linkTo(t, async (_, { input }) => {
     await input.next();
     await truncate(path, 1);
-    await collect(input).catch(({ kind }) => handler.dispatchEvent(new Event(kind)));
+    await Array.fromAsync(input).catch(({ kind }) => handler.dispatchEvent(new Event(kind)));
   });
   const job = link.stream("work", {}, { input: await openAsBlob(path) });
   await Promise.all([once(handler, "reset"), assert.rejects(job.response(), { name: "NotReadableError" })]);

@@ -8,7 +8,7 @@ import { NApp, RequestError } from "../nacp.js";
 import { Reopening } from "../src/jobs/reopening.js";
 import { CANCEL } from "../src/wire/segment.js";
 import { pair } from "./apps.js";
-import { collect, crash } from "./network.js";
+import { crash } from "./network.js";
 import { range, request, scenario, settled, virtualTime, watch as observe } from "./scenario.js";
 import { Server } from "./stream-server.js";
 
@@ -51,7 +51,7 @@ test("17.9: a watch that nobody reads drains more than a window", async () => {
   const watch = link.watch("level");
   await new Promise((resolve) => (watch.onstate = (isConnected) => isConnected || resolve()));
   await settled();
-  assert.deepEqual((await collect(watch)).map(([n]) => n), [299]);
+  assert.deepEqual((await Array.fromAsync(watch)).map(([n]) => n), [299]);
 });
 
 test("17.9: an aborted read loses no value, and no read leaves a listener", async (t) => {
@@ -162,7 +162,7 @@ test("17.9: any other error ends a watch after its unread value", async (t) => {
     await Promise.all([server.send(1), server.respond(reason, payload)]);
     assert.equal(await watch.recv(), 1);
     await assert.rejects(watch.recv(), { reason, kind: payload.kind });
-    await assert.rejects(collect(watch), { reason });
+    await assert.rejects(Array.fromAsync(watch), { reason });
   }
 });
 
@@ -238,7 +238,7 @@ for (const [kind, bytes] of [["undecodable", [0, 0, 0, 1, 0x1c]], ["violation", 
 test("17.9: success ends the loop after the last value, and later reads reject", async (t) => {
   const { watch, server } = await watching(t);
   await Promise.all([server.send(1), server.respond()]);
-  assert.deepEqual([await collect(watch), watch.latest, watch.lastError], [[1], 1, undefined]);
+  assert.deepEqual([await Array.fromAsync(watch), watch.latest, watch.lastError], [[1], 1, undefined]);
   await assert.rejects(watch.recv(), { name: "StreamError", kind: "ended" });
 });
 
@@ -310,7 +310,7 @@ for (const [rule, headers, attempts] of [
       await advance(5000);
     }
     assert.equal(server.requests.length, attempts.length);
-    await assert.rejects(collect(watch), { reason: "forbidden" });
+    await assert.rejects(Array.fromAsync(watch), { reason: "forbidden" });
   });
 }
 
@@ -330,14 +330,14 @@ test("17.9: leaving the loop cancels the job, and frees the stream without waiti
   for await (const level of watch) if (level === 1) break;
   assert.equal(app.streamLedger.calls, 0);
   await advance(0);
-  assert.deepEqual([server.signals, await collect(watch)], [[CANCEL], []]);
+  assert.deepEqual([server.signals, await Array.fromAsync(watch)], [[CANCEL], []]);
   await assert.rejects(watch.recv(), { kind: "stopped" });
 });
 
 test("17.9: the signal closes a watch, and aborts a job that has not started", async (t) => {
   const controller = new AbortController();
   const { link, watch, server } = await watching(t, { signal: controller.signal });
-  const loop = collect(watch);
+  const loop = Array.fromAsync(watch);
   controller.abort({ reason: "mine" });
   await assert.rejects(loop, { reason: "mine" });
   await assert.rejects(link.watch("level", {}, { signal: controller.signal }).recv(), { reason: "mine" });
