@@ -1,6 +1,5 @@
 //! The open connections. They carry out the node's transmits, and report back what has been written.
 
-pub(crate) mod fabric;
 pub(crate) mod peer;
 
 use std::collections::VecDeque;

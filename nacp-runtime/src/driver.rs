@@ -4,18 +4,28 @@
 //! effects is a [`Driver::feed`]: it locks, gives the endpoint an input, routes the [`effects`] to the parts, unlocks, and does the
 //! [`deferred`] work. Permission checks are the only user code that runs under the lock.
 //!
-//! Each other folder of the crate has the parts for one job, and the operations and tasks that use them. No part can reach the driver.
+//! A task that an effect starts feeds its result back, so it belongs here too. The parts lie below the driver and cannot reach it. The
+//! operations lie above it, and it names none of them.
 
+pub(crate) mod authorize;
 pub(crate) mod backstop;
+mod commands;
 pub(crate) mod connection;
 pub(crate) mod deferred;
+pub(crate) mod dial;
 mod effects;
+mod emit;
+pub(crate) mod fabric;
 mod flush;
 pub(crate) mod options;
+mod redial;
+pub(crate) mod responses;
 mod shutdown;
+pub(crate) mod store;
 mod timer;
 pub(crate) mod waits;
 
+use std::any::Any;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, Weak};
@@ -32,30 +42,25 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::accepting::refusals::Refusals;
-use crate::client::Route;
 use crate::clock::now;
 use crate::connections::Connections;
-use crate::connections::fabric::Arrivals;
-use crate::dialling::dialler::Dialler;
+use crate::dialler::Dialler;
+use crate::encodings::Encodings;
 use crate::events::Value;
-use crate::events::emit;
 use crate::events::observers::Observers;
 use crate::events::observers::links::Watches;
 use crate::events::observers::notices::Notices;
 use crate::events::observers::remotes::{Audience, Remotes};
 use crate::executor::budget::Evicting;
 use crate::executor::{scheduler::Scheduler, start_order::StartOrder};
-#[cfg(feature = "metrics")]
-use crate::monitor::metrics;
 use crate::pending::Pending;
+use crate::policy::refusals::Refusals;
 use crate::serving::Serving;
-use crate::serving::registration::{self, Registration};
 use crate::serving::table::Handlers;
-use crate::stream::encodings::Encodings;
 use crate::sync::mutex::Mutex;
 use backstop::Backstop;
 use deferred::Deferred;
+use fabric::Arrivals;
 use flush::Flusher;
 use options::Options;
 use shutdown::{Held, RuntimeGuard};
@@ -75,10 +80,11 @@ pub struct Driver {
     pub(crate) encodings: Encodings,
     pub(crate) refusals: Refusals,
     pub(crate) held: Mutex<Held>,
-    /// See [`Route::shared`].
-    pub(crate) route: Mutex<Weak<Route>>,
+    /// What [`Route::shared`](crate::Route::shared) has last returned. The driver only keeps it.
+    pub(crate) route: Mutex<Option<Weak<dyn Any + Send + Sync>>>,
+    /// The ACK times that have already been published.
     #[cfg(feature = "metrics")]
-    pub(crate) published: metrics::Published,
+    pub(crate) published: Mutex<nacp_link::Times>,
     timer: Notify,
     flush: Notify,
     backstop: Backstop,
@@ -133,27 +139,14 @@ impl State {
 }
 
 impl Driver {
-    /// Starts the tasks of an endpoint. Its declaration should list `handlers`, whose names must be distinct.
-    ///
-    /// # Panics
-    ///
-    /// Panics outside a tokio runtime with timers enabled.
-    pub fn start(
-        mut endpoint: Endpoint,
-        handlers: Vec<Registration>,
+    /// Starts the driver's own tasks. `endpoint` must already know the jobs in `handlers`.
+    pub(crate) fn launch(
+        endpoint: Endpoint,
+        handlers: Handlers<Self>,
         mut options: Options,
     ) -> Arc<Self> {
-        endpoint.node_mut().enable_fast_path();
-        endpoint.report_starts();
         let (notices, pending_notices) = Notices::new();
-        let (remotes, mut table) = (Arc::default(), Handlers::new());
-        registration::register(
-            &mut table,
-            &mut endpoint,
-            now(),
-            handlers,
-            &options.middleware,
-        );
+        let remotes = Arc::default();
         let driver = Arc::new(Self {
             app: endpoint.node().app_id().clone(),
             instance: endpoint.node().instance(),
@@ -164,7 +157,7 @@ impl Driver {
                 connections: Connections::default(),
                 dialler: Dialler::default(),
                 pending: Pending::default(),
-                handlers: table,
+                handlers,
                 serving: Serving::default(),
                 start_order: StartOrder::new(),
                 observers: Observers {
@@ -183,7 +176,7 @@ impl Driver {
             encodings: Encodings::default(),
             refusals: Refusals::default(),
             #[cfg(feature = "metrics")]
-            published: metrics::Published::default(),
+            published: Mutex::default(),
             timer: Notify::new(),
             flush: Notify::new(),
             backstop: Backstop::default(),
@@ -201,8 +194,6 @@ impl Driver {
         if let Some(watchdog) = driver.scheduler.watchdog().cloned() {
             driver.spawn(timer::cover_blocked_worker(Arc::clone(&driver), watchdog));
         }
-        #[cfg(feature = "metrics")]
-        driver.spawn(metrics::publish(Arc::clone(&driver)));
         driver.spawn_tracked(emit::publish_notices(Arc::clone(&driver), pending_notices));
         let guard = RuntimeGuard(Arc::clone(&driver));
         driver.scheduler.spawn_boxed(guard.release_at_end());

@@ -1,6 +1,7 @@
 //! The errors of calls, handlers, events and streams.
 
 pub(crate) mod checkpoint;
+pub(crate) mod connect;
 pub(crate) mod event;
 pub(crate) mod handler;
 pub(crate) mod request;

@@ -1,4 +1,5 @@
-pub(crate) mod emit;
+//! The values of local events, and who observes them.
+
 pub(crate) mod observers;
 mod report;
 

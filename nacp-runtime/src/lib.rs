@@ -6,11 +6,14 @@ mod calling;
 mod client;
 mod clock;
 mod connections;
+mod dialler;
 mod dialling;
 mod driver;
+mod encodings;
 mod error;
 mod events;
 mod executor;
+mod handler;
 #[cfg(feature = "http")]
 mod http;
 mod hub;
@@ -20,11 +23,10 @@ mod name;
 mod pending;
 mod policy;
 mod serving;
+mod start;
 mod stream;
 mod sync;
 
-#[doc(hidden)]
-pub use accepting::exposure::Exposure;
 pub use calling::job_handle::Call;
 pub use calling::subscribe::EventStream;
 pub use client::address::IntoAppId;
@@ -32,17 +34,19 @@ pub use client::{DetachedCall, Download, MethodCall, Resume, Source, Upload, Wat
 #[doc(hidden)]
 pub use client::{Outgoing, OutgoingCall, OutgoingJob, Route};
 pub use clock::{now, wall_clock};
-pub use connections::fabric::{Arrivals, Fabric};
-pub use dialling::dialler::attempt::Dial;
+pub use dialler::attempt::Dial;
+pub use dialler::reconnect::Reconnect;
 #[doc(hidden)]
-pub use dialling::dialler::supplier::Supplier;
-pub use dialling::error::{ConnectError, CredentialError};
-pub use dialling::reconnect::Reconnect;
+pub use dialler::supplier::Supplier;
 pub use driver::Driver;
+pub use driver::fabric::{Arrivals, Fabric};
+#[doc(hidden)]
+pub use driver::options::Middleware;
 pub use driver::options::Options;
 #[doc(hidden)]
 pub use driver::waits::Waits;
 pub use error::checkpoint::CheckpointError;
+pub use error::connect::{ConnectError, CredentialError};
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};
 pub use error::handler::HandlerError;
 pub use error::request::{Rejection, RequestError};
@@ -55,6 +59,10 @@ pub use events::observers::links::LinkWatch;
 pub use events::{Events, NodeEvent, Value};
 #[doc(hidden)]
 pub use executor::budget::{cooperate, cooperate_on_error};
+pub use handler::Handler;
+pub use handler::invocation::Invocation;
+pub use handler::middleware::{HandlerKind, Incoming};
+pub use handler::registration::Registration;
 #[cfg(feature = "http")]
 #[doc(hidden)]
 pub use http::Visit;
@@ -67,14 +75,10 @@ pub use pending::inbox::{CallStatus, Item};
 pub use policy::admission::Admission;
 pub use policy::builtin::{Allowlist, Certificates, Users};
 #[doc(hidden)]
+pub use policy::exposure::Exposure;
+#[doc(hidden)]
 pub use policy::rights::deny_on_panic;
 pub use policy::{Applicant, RegisterPolicy};
-pub use serving::handler::Handler;
-pub use serving::invocation::Invocation;
-#[doc(hidden)]
-pub use serving::middleware::Middleware;
-pub use serving::middleware::{HandlerKind, Incoming};
-pub use serving::registration::Registration;
 pub use stream::byte_writer::ByteWriter;
 pub use stream::receiver::Receiver;
 pub use stream::sender::Sender;

@@ -2,6 +2,8 @@
 
 pub(crate) mod admission;
 pub(crate) mod builtin;
+pub(crate) mod exposure;
+pub(crate) mod refusals;
 pub(crate) mod rights;
 
 use async_trait::async_trait;

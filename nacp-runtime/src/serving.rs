@@ -1,13 +1,5 @@
 //! The requests that this app serves, from their arrival to their response.
 
-mod cancelling;
-mod delivering;
-pub(crate) mod handler;
-pub(crate) mod invocation;
-pub(crate) mod middleware;
-pub(crate) mod registration;
-pub(crate) mod responses;
-pub(crate) mod store;
 pub(crate) mod table;
 
 use std::sync::Arc;

@@ -1,7 +1,6 @@
 //! The two ends of a job's streams, for encoded items.
 
 pub(crate) mod byte_writer;
-pub(crate) mod encodings;
 pub(crate) mod receiver;
 pub(crate) mod sender;
 mod watched;
@@ -20,8 +19,8 @@ use crate::driver::backstop::AckWait;
 use crate::driver::{Driver, Flush};
 use crate::executor::budget::poll_cooperate;
 use crate::executor::run_state::Run;
+use crate::handler::invocation::Invocation;
 use crate::pending::streams::Half;
-use crate::serving::invocation::Invocation;
 
 /// So many buffered items cost one unit of tokio's budget. A task then yields about once for each full segment of small items.
 const ITEMS_PER_UNIT: u8 = 8;

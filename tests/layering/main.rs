@@ -1,7 +1,8 @@
-//! The structure of the workspace: dependencies, scheduling and tracked files.
+//! The structure of the workspace: dependencies, the order of modules, scheduling and tracked files.
 
 mod checkout;
 mod front_page;
+mod runtime;
 mod scheduling;
 
 use std::collections::BTreeSet;

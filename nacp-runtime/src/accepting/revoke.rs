@@ -6,8 +6,8 @@ use futures_util::{StreamExt as _, stream};
 use nacp_link::{PeerId, Verdict};
 use nacp_proto::{AppId, Close};
 
-use super::accept::decide;
 use crate::connections::peer::{Command, PeerIo};
+use crate::driver::authorize::decide;
 use crate::driver::connection::disconnected;
 use crate::driver::{Driver, Flush};
 use crate::executor::budget::cooperate;

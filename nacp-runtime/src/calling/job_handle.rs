@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use nacp_jobs::wire::derived_key;
 use nacp_jobs::{CallId, JobState, Outcome, Placement, Submission};
-use nacp_link::{Reason, Refused, RunningId, Undelivered};
+use nacp_link::{Reason, Refused, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 
 use crate::clock::now;
@@ -296,15 +296,5 @@ impl State {
             is_taken.then_some(()).ok_or(())
         });
         Some(tracked.ok()?.1)
-    }
-
-    pub(crate) fn consume_parts(
-        &mut self,
-        now: Instant,
-        receipts: impl IntoIterator<Item = RunningId>,
-    ) {
-        for receipt in receipts {
-            self.endpoint.consume_part(now, &receipt);
-        }
     }
 }

@@ -170,25 +170,6 @@ impl Driver {
         }
     }
 
-    /// Issues a command whose token always settles.
-    pub(crate) fn begin(
-        self: &Arc<Self>,
-        command: impl FnOnce(&mut State, Instant, Token),
-    ) -> Completion {
-        self.drive(|state, now| {
-            let pending = state.pending.tokens.insert();
-            command(state, now, pending.token);
-            pending
-        })
-    }
-
-    pub(crate) async fn command(
-        self: &Arc<Self>,
-        command: impl FnOnce(&mut State, Instant, Token),
-    ) -> Result<(), Undelivered> {
-        delivered(&self.begin(command).settled().await)
-    }
-
     fn settle_or_abandon(
         self: &Arc<Self>,
         to: &AppId,
@@ -197,34 +178,6 @@ impl Driver {
         self.settle_or_cancel(pending, move |endpoint, now, token| {
             endpoint.abandon_call(now, to, id.as_ref(), token)
         })
-    }
-
-    /// Waits for a token, and calls `cancel` if the future is dropped first.
-    pub(crate) async fn settle_or_cancel(
-        self: &Arc<Self>,
-        pending: Completion,
-        cancel: impl Fn(&mut Endpoint, Instant, Token),
-    ) -> Settlement {
-        let mut guard = CancelOnDrop {
-            driver: self,
-            pending,
-            cancel,
-        };
-        guard.pending.settled().await
-    }
-
-    #[inline]
-    pub(super) fn cancel_unsettled(
-        self: &Arc<Self>,
-        pending: &Completion,
-        cancel: impl FnOnce(&mut Endpoint, Instant, Token),
-    ) {
-        if !pending.is_settled() {
-            self.drive(|state, now| {
-                let waiter = state.pending.tokens.remove(pending.token);
-                waiter.inspect(|_| cancel(&mut state.endpoint, now, pending.token))
-            });
-        }
     }
 }
 
@@ -269,17 +222,5 @@ struct Queued<'a> {
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
         self.driver.lock().pending.senders.leave(self.to);
-    }
-}
-
-struct CancelOnDrop<'a, F: Fn(&mut Endpoint, Instant, Token)> {
-    driver: &'a Arc<Driver>,
-    pending: Completion,
-    cancel: F,
-}
-
-impl<F: Fn(&mut Endpoint, Instant, Token)> Drop for CancelOnDrop<'_, F> {
-    fn drop(&mut self) {
-        self.driver.cancel_unsettled(&self.pending, &self.cancel);
     }
 }

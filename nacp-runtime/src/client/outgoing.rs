@@ -18,7 +18,7 @@ use crate::calling::job_handle::Call;
 use crate::calling::job_handle::nested::{time_left, unless_abandoned};
 use crate::clock::{now, sleep_until};
 use crate::executor::budget::cooperate_on_error;
-use crate::serving::invocation::Invocation;
+use crate::handler::invocation::Invocation;
 use crate::{Rejection, RequestError};
 
 /// A request with its options, before it is sent. An invalid part fails it when it would be sent.

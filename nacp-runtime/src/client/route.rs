@@ -68,9 +68,10 @@ impl Route {
     /// It allocates only if no earlier result for this driver is still held.
     pub fn shared(driver: &Arc<Driver>) -> Arc<Self> {
         let mut shared = driver.route.lock();
-        shared.upgrade().unwrap_or_else(|| {
+        let held = shared.as_ref().and_then(|it| it.upgrade()?.downcast().ok());
+        held.unwrap_or_else(|| {
             let route = Arc::new(Self::named(Arc::clone(driver), Ok(driver.app_id().clone())));
-            *shared = Arc::downgrade(&route);
+            *shared = Some(Arc::<Self>::downgrade(&route));
             route
         })
     }

@@ -9,7 +9,7 @@ use nacp_net::{HttpHeaders, Proof, Validity};
 use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
 
-use crate::dialling::dialler::attempt::Attempt;
+use crate::dialler::attempt::Attempt;
 use crate::sync::mutex::Mutex;
 
 pub(crate) struct Peer {

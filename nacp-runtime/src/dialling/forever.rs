@@ -2,24 +2,24 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::time::Instant;
 
 use nacp_net::Target;
 use nacp_proto::AppId;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::connecting::{Connecting, TERMINATED, Warnings, try_address};
-use super::dialler::attempt::{Credentials, Dial};
-use super::dialler::backoff::{Backoff, random};
-use super::dialler::rests::Rests;
-use super::dialler::round::{Round, spread};
-use super::dialler::standing_target::Forever;
-use super::dialler::{Delays, Reconnector};
-use super::error::ConnectError;
-use super::reconnect::Reconnect;
+use super::{Connecting, Warnings};
 use crate::clock::{now, sleep_until};
-use crate::driver::{Driver, State};
+use crate::dialler::attempt::{Credentials, Dial};
+use crate::dialler::backoff::{Backoff, random};
+use crate::dialler::reconnect::Reconnect;
+use crate::dialler::rests::Rests;
+use crate::dialler::round::{Round, spread};
+use crate::dialler::standing_target::Forever;
+use crate::dialler::{Delays, Reconnector};
+use crate::driver::Driver;
+use crate::driver::dial::{TERMINATED, try_address};
+use crate::error::connect::ConnectError;
 
 impl Driver {
     /// Dials and redials a target in the background, until [`disconnect`](Self::disconnect) or termination.
@@ -77,37 +77,6 @@ impl Driver {
             return Some(Arc::new(ConnectError::Register(why.into())));
         };
         (error as Arc<dyn Any + Send + Sync>).downcast().ok()
-    }
-}
-
-/// A `forever()` that replaces another takes its hold first, so that no request fails in between.
-impl State {
-    /// Gives an unnamed target its name. Its task would do so too late for a `disconnect` that follows at once.
-    pub(crate) fn name_forever(&mut self, now: Instant, forever: &Forever, app: &AppId) {
-        if let Some(reconnector) = self.dialler.take_unnamed(|it| it.order == forever.order) {
-            forever.app.get_or_init(|| app.clone());
-            self.endpoint.name_hold(now, forever.hold(), app);
-            let loser = self.dialler.keep_revealed(app, reconnector);
-            self.end_reconnectors(now, loser);
-        }
-    }
-
-    pub(crate) fn stop_dialling(&mut self, now: Instant, app: &AppId) {
-        let stopped = self.dialler.stop(app);
-        self.end_reconnectors(now, stopped);
-    }
-
-    pub(crate) fn stop_all_dialling(&mut self, now: Instant) {
-        let stopped = self.dialler.stop_all();
-        self.end_reconnectors(now, stopped);
-    }
-
-    fn end_reconnectors(&mut self, now: Instant, ended: impl IntoIterator<Item = Reconnector>) {
-        for reconnector in ended {
-            if let Some(forever) = &reconnector.forever {
-                self.endpoint.end_hold(now, forever.hold());
-            }
-        }
     }
 }
 

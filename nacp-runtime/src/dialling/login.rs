@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use nacp_link::{KnownUser, Login, Node};
+use nacp_link::{KnownUser, Login};
 use nacp_proto::AppId;
 
 use crate::driver::Driver;
@@ -15,21 +15,6 @@ impl Driver {
         self.network.notify_waiters();
     }
 
-    pub(super) fn reauthentications(&self) -> u64 {
-        self.lock().dialler.reauthentications()
-    }
-
-    /// Waits until [`reauthentications`](Self::reauthentications) differs from `count`.
-    pub(super) async fn reauthenticated_since(&self, count: u64) {
-        loop {
-            let changed = self.network.notified();
-            if self.reauthentications() != count {
-                return;
-            }
-            changed.await;
-        }
-    }
-
     /// Returns the login of a request that is made now.
     #[doc(hidden)]
     #[inline]
@@ -37,13 +22,13 @@ impl Driver {
         Login(self.login.load(Ordering::Relaxed))
     }
 
-    /// See [`Node::user_at`].
+    /// See [`Node::user_at`](nacp_link::Node::user_at).
     #[doc(hidden)]
     pub fn user_at(&self, login: Login, app: &AppId) -> Option<KnownUser> {
         self.lock().node().user_at(login, app)
     }
 
-    /// See [`Node::users_at_any`].
+    /// See [`Node::users_at_any`](nacp_link::Node::users_at_any).
     #[doc(hidden)]
     pub fn users_at_any(
         &self,
@@ -52,13 +37,5 @@ impl Driver {
         among: Option<&AppId>,
     ) -> Vec<KnownUser> {
         self.lock().node().users_at_any(login, ability, among)
-    }
-
-    /// Call it under the lock.
-    #[inline]
-    pub(crate) fn publish_login(&self, node: &Node) {
-        if self.login() != node.login() {
-            self.login.store(node.login().0, Ordering::Relaxed);
-        }
     }
 }

@@ -11,13 +11,13 @@ use nacp_proto::{Close, Inbound};
 use nacp_transport_tcp::{Batch, Fault, Receiver, WriterTask};
 
 use super::deferred::Deferred;
+use super::responses::respond_all;
 use super::{Driver, Flush};
 use crate::clock::now;
 use crate::connections::peer::{Command, Identity, Peer, PeerIo};
-use crate::dialling::dialler::attempt::Attempt;
+use crate::dialler::attempt::Attempt;
 use crate::executor::dispatch;
 use crate::executor::scheduler::requeue;
-use crate::serving::responses::respond_all;
 use crate::sync::queue::{Backpressure, PATIENCE};
 
 /// The messages that are handled before their responses are written, so that both ends of the connection work at the same time.

@@ -1,20 +1,18 @@
 //! Routes each of the endpoint's effects to its part, under the lock.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use nacp_jobs::Effect;
-use nacp_link::{Cause, Event, PeerId};
+use nacp_link::{Cause, Event, PeerId, RunningId};
 
 use super::deferred::Deferred;
-use super::{Driver, State};
-use crate::accepting::accept;
+use super::{Driver, State, authorize, dial, redial, store};
 use crate::clock::{now, wall_clock_at};
-use crate::dialling::connecting;
 use crate::events::observers::notices::Notice;
 use crate::hub::running;
 use crate::pending::streams::Half;
-use crate::serving::store;
 
 impl State {
     #[inline]
@@ -22,7 +20,10 @@ impl State {
         if driver.options.hub.is_some() {
             self.endpoint.set_hub_clock(now, wall_clock_at(now));
         }
-        driver.publish_login(self.endpoint.node());
+        let login = self.endpoint.node().login().0;
+        if driver.login.load(Relaxed) != login {
+            driver.login.store(login, Relaxed);
+        }
         let mut may_transmit = true;
         while std::mem::take(&mut may_transmit) {
             let node = self.endpoint.node_mut();
@@ -70,7 +71,7 @@ impl State {
         match event {
             Event::Settled { token, settlement } => {
                 if let Some(attempt) = self.dialler.settle(token) {
-                    connecting::handle_settled(driver, self, attempt, &settlement, wakes);
+                    redial::handle_settled(driver, self, attempt, &settlement, wakes);
                 }
                 self.pending.tokens.settle(token, settlement, wakes);
             }
@@ -121,13 +122,13 @@ impl State {
                     {
                         self.name_forever(now(), forever, &app);
                     }
-                    connecting::spawn_dial(driver, id, &attempt);
+                    dial::spawn_dial(driver, id, &attempt);
                 }
             }
             Event::Room(app) => wakes.wake(pending.senders.waker(&app)),
             Event::Authorize(authorize) => {
                 let identity = self.connections.identity(authorize.peer);
-                accept::ask_policy(driver, *authorize, identity);
+                authorize::ask_policy(driver, *authorize, identity);
             }
             Event::StreamEnded { stream, reason } => {
                 let ended = pending.subscriptions.remove(&stream);
@@ -236,6 +237,16 @@ impl State {
             Effect::Transmit if self.endpoint.is_closing() => self.stop_all_dialling(now),
             Effect::Node(_) | Effect::Transmit => {}
             _ => warn_of_unknown("an effect of nacp-jobs"),
+        }
+    }
+
+    pub(crate) fn consume_parts(
+        &mut self,
+        now: Instant,
+        receipts: impl IntoIterator<Item = RunningId>,
+    ) {
+        for receipt in receipts {
+            self.endpoint.consume_part(now, &receipt);
         }
     }
 }

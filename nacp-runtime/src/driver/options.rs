@@ -9,7 +9,11 @@ use nacp_net::{Channel, Listener, Transport};
 use nacp_proto::Payload;
 use nacp_store::JobStorage;
 
-use crate::{Exposure, Fabric, Hub, Middleware, Reconnect, RegisterPolicy, Supplier};
+use super::fabric::Fabric;
+use crate::dialler::reconnect::Reconnect;
+use crate::dialler::supplier::Supplier;
+use crate::policy::RegisterPolicy;
+use crate::policy::exposure::Exposure;
 
 /// The dependencies and settings of a [`Driver`](crate::Driver).
 #[non_exhaustive]
@@ -27,7 +31,7 @@ pub struct Options {
     /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`](crate::Driver::restore).
     pub storage: Option<Arc<dyn JobStorage>>,
     /// Makes the app a hub, once [`Driver::start_hub`](crate::Driver::start_hub) has been called.
-    pub hub: Option<Hub>,
+    pub hub: Option<crate::hub::Hub>,
     /// The default reconnect policy.
     pub reconnect: Reconnect,
     /// The default credential.
@@ -95,3 +99,8 @@ impl fmt::Debug for Options {
             .finish_non_exhaustive()
     }
 }
+
+/// A function that runs in place of a handler, and may [proceed](crate::Incoming::proceed) to it.
+// The driver only keeps it for the handlers that are added later. Their registration recovers its type.
+#[derive(Debug, Clone)]
+pub struct Middleware(pub(crate) Arc<dyn Any + Send + Sync>);

@@ -15,9 +15,9 @@ use tokio::time::sleep;
 
 use crate::clock::wall_clock_at;
 use crate::driver::Driver;
+use crate::driver::store::{guarded, to_bytes};
 use crate::executor::budget::cooperate;
 use crate::hub::{CHECK_INTERVAL, Hub, entries};
-use crate::serving::store::{guarded, to_bytes};
 
 /// The longest wait for a check of the storage.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);

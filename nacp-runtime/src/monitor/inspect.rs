@@ -1,12 +1,11 @@
 //! Snapshots and watches of links, members and jobs.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::sync::Arc;
 
 use nacp_jobs::wire::Control;
-use nacp_jobs::{Directory, Endpoint, Health, JobInfo, Member, MemberChange, MemberCursor};
-use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Token, Totals, Undelivered};
+use nacp_jobs::{Directory, Health, JobInfo, Member, MemberChange, MemberCursor};
+use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Totals, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal};
 
 use crate::driver::Driver;
@@ -154,19 +153,5 @@ impl Driver {
     pub async fn control_with(self: &Arc<Self>, control: &Control) -> Result<Answer, Undelivered> {
         self.operate(|endpoint, now, token| endpoint.control_with(now, control, token))
             .await
-    }
-
-    /// Gives a command as the local operator, and waits for its response.
-    pub(crate) async fn operate(
-        self: &Arc<Self>,
-        command: impl FnOnce(&mut Endpoint, Instant, Token),
-    ) -> Result<Answer, Undelivered> {
-        let answer = Arc::new(OnceLock::new());
-        let controlling = self.command(|state, now, token| {
-            state.pending.tokens.expect_answer(token, &answer);
-            command(&mut state.endpoint, now, token);
-        });
-        controlling.await?;
-        answer.get().cloned().ok_or(Undelivered::Terminated)
     }
 }

@@ -8,7 +8,7 @@ use metrics::{
     histogram,
 };
 use nacp_jobs::Interrupted;
-use nacp_link::{Answer, LinkState, Reason, Times};
+use nacp_link::{Answer, LinkState, Reason};
 use nacp_proto::{MessageType, RequestKind};
 use tokio::time::interval;
 
@@ -27,10 +27,6 @@ const HANDSHAKE_FAILED: &str = "handshake-failed";
 
 /// The results of [`outcome`].
 const OUTCOMES: [&str; 4] = ["ok", "failed", "aborted", "given-up"];
-
-/// The ACK times that have already been published.
-#[derive(Debug, Default)]
-pub(crate) struct Published(Mutex<Times>);
 
 /// An exporter may forget an idle series, so a handle is looked up again after this long.
 const HANDLE_LIFETIME: Duration = Duration::from_millis(100);
@@ -142,7 +138,7 @@ impl Driver {
             counter!("nacp_reports_total", "app" => app.clone(), "reason" => reason)
                 .absolute(times);
         }
-        let mut published = self.published.0.lock();
+        let mut published = self.published.lock();
         let acks = histogram!("nacp_ack_seconds", "app" => app);
         for ((took, times), (_, before)) in totals.ack_times().iter().zip(published.iter()) {
             let new = usize::try_from(times.saturating_sub(before)).unwrap_or(usize::MAX);

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::StreamError;
 use crate::clock::{now, sleep_until};
-use crate::serving::invocation::Invocation;
+use crate::handler::invocation::Invocation;
 
 /// A `main` that returns or panics may drop its sender just before its app. Its clients must not take that for the value's end.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);

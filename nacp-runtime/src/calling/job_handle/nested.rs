@@ -14,7 +14,7 @@ use nacp_proto::{Payload, RequestKind, Signal};
 use super::Call;
 use crate::RequestError;
 use crate::clock::now;
-use crate::serving::invocation::Invocation;
+use crate::handler::invocation::Invocation;
 use crate::sync::mutex::Mutex;
 
 /// Ties a submission's call to its parent. Without a parent, it changes nothing.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::dialling::error::ConnectError;
-use crate::dialling::reconnect::Reconnect;
+use crate::dialler::reconnect::Reconnect;
+use crate::error::connect::ConnectError;
 
 /// The delay while the peer still considers our previous connection alive. Only a raised backoff can exceed it.
 const IN_USE: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::sync::Weak;
 use bytes::Bytes;
 use nacp_proto::{Encoded, Inbound, Instance, Message};
 
-use crate::driver::Driver;
+use super::Driver;
 
 /// The message transport between the gateways of a cluster. Pass it to `Builder::fabric`.
 ///
@@ -25,7 +25,7 @@ pub trait Fabric: Send + Sync + 'static {
 /// The inbox into which a [`Fabric`] delivers a gateway's messages.
 #[doc(alias = "inbox")]
 #[derive(Debug, Clone)]
-pub struct Arrivals(pub(crate) Weak<Driver>);
+pub struct Arrivals(pub(super) Weak<Driver>);
 
 impl Arrivals {
     /// Reports the fabric's first connection. The gateway then requests the other gateways'

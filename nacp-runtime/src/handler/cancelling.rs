@@ -10,12 +10,12 @@ use nacp_jobs::Failure;
 use nacp_link::Answer;
 use nacp_proto::Payload;
 
-use super::handler::{Handler, Wrappable};
 use super::invocation::Invocation;
+use super::{Handler, Wrappable};
 
 /// It is inside any middleware, which has not asked to be cancelled, and sees an error instead.
-pub(crate) struct Cancelling {
-    pub(crate) handler: Arc<dyn Wrappable>,
+pub(super) struct Cancelling {
+    pub(super) handler: Arc<dyn Wrappable>,
     pub(super) has_streams: bool,
 }
 

@@ -10,8 +10,8 @@ use nacp_jobs::{Endpoint, Interrupted, RunId};
 use nacp_link::{Answer, Token, Undelivered, UserId};
 use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 
-use super::responses::claim_response;
 use crate::clock::{now, sleep_until};
+use crate::driver::responses::claim_response;
 use crate::driver::{Driver, Flush};
 use crate::executor::budget::{cooperate, cooperate_on_error};
 use crate::executor::run_state::{Input, Owner, Pass, Run, TimeSlice};

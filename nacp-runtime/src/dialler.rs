@@ -2,6 +2,7 @@
 
 pub(crate) mod attempt;
 pub(crate) mod backoff;
+pub(crate) mod reconnect;
 pub(crate) mod rests;
 pub(crate) mod round;
 pub(crate) mod standing_target;

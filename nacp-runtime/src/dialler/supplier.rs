@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use nacp_net::Target;
 use tokio::time::timeout;
 
-use crate::dialling::error::{ConnectError, CredentialError};
+use crate::error::connect::{ConnectError, CredentialError};
 
 type Supply<T> = BoxFuture<'static, Result<T, ConnectError>>;
 

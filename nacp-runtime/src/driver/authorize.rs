@@ -1,114 +1,33 @@
-//! Incoming connections and the register policy (specification, section 10).
+//! Asks the register policy about an app (specification, section 10).
 
-use std::io;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use nacp_link::{Authorize, AuthorizeId, Node, Origin, PeerId, Reason, Source, Verdict};
-use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError, Validity};
+use nacp_link::{Authorize, AuthorizeId, Node, PeerId, Reason, Source, Verdict};
+use nacp_net::{Proof, Validity};
 use nacp_proto::{Decl, Payload};
 use nacp_transport_tcp::deadline::timeout;
 
-use super::refusals::Door;
-use crate::clock::now;
+use super::Driver;
 use crate::connections::peer::Identity;
-use crate::driver::Driver;
 use crate::policy::Applicant;
 use crate::policy::admission::Admission;
+use crate::policy::refusals::Door;
 
 /// The timeout of a policy decision (specification, section 10).
 const POLICY_LIMIT: Duration = Duration::from_secs(10);
 
 /// The log target for refused connections.
-const REFUSED: &str = "nacp::refused";
+pub(crate) const REFUSED: &str = "nacp::refused";
 
 /// The largest credential that is retained, because it is not charged to `memory_max`.
 const MAX_RETAINED_AUTH: usize = 8 << 10;
 
-impl Driver {
-    /// Accepts connections until the node ends.
-    pub fn accept_from(self: &Arc<Self>, mut listener: Box<dyn Listener>) {
-        let driver = Arc::clone(self);
-        if self.options.is_local_only() {
-            listener.serve_only_local();
-        }
-        let weak = Arc::downgrade(self);
-        listener.on_refused(OnRefused::new(move |from, why| {
-            if let Some(driver) = weak.upgrade() {
-                driver.report_refusal(Some(from), why);
-            }
-        }));
-        self.spawn(async move {
-            while let Some(channel) = listener.accept().await {
-                driver.accept(channel);
-                driver.may_accept().await;
-            }
-        });
-    }
-
-    /// Takes over a connection once an HTTP server has upgraded it. It waits while too many others have yet to register, which
-    /// does not slow that server down.
-    #[doc(hidden)]
-    pub fn accept_upgraded(
-        self: &Arc<Self>,
-        upgrade: impl Future<Output = io::Result<Channel>> + Send + 'static,
-    ) {
-        let driver = Arc::clone(self);
-        self.spawn(async move {
-            match upgrade.await {
-                Ok(channel) => {
-                    driver.may_accept().await;
-                    driver.accept(channel);
-                }
-                Err(why) => tracing::debug!(%why, "an upgrade has failed"),
-            }
-        });
-    }
-
-    /// Counts and logs a connection that was refused before it could register. The log is limited for each address.
-    #[doc(hidden)]
-    pub fn report_refusal(&self, from: Option<SocketAddr>, why: &TransportError) {
-        #[cfg(feature = "metrics")]
-        self.count_failed_handshake();
-        let source = from.map(|from| Source::address(from.ip()));
-        let door = self.refusals.door(source.unwrap_or_default());
-        if door.is_news(&why.to_string()) {
-            let from = from.map(tracing::field::display);
-            tracing::warn!(target: REFUSED, from, %why, "refused");
-        }
-    }
-
-    pub(crate) async fn may_accept(&self) {
-        while let Some(delay) = self.defer_accept() {
-            tokio::time::sleep(delay).await;
-        }
-    }
-
-    fn defer_accept(&self) -> Option<Duration> {
-        self.lock().node().defer_accept(now())
-    }
-
-    /// Takes over a connection that was accepted elsewhere.
-    pub fn accept(self: &Arc<Self>, channel: Channel) {
-        let (channel, source) = self.amend(channel);
-        self.attach(channel, Origin::Accepted(source), Weak::new());
-    }
-
-    /// Returns an accepted connection as the policy is to see it, and where it comes from.
-    pub(crate) fn amend(&self, mut channel: Channel) -> (Channel, Source) {
-        if let Some(amend) = &self.options.on_accept {
-            channel = amend(channel);
-        }
-        let source = source_of(channel.peer_address(), channel.peer_proof());
-        (channel, source)
-    }
-}
-
 /// Where a connection comes from: a user of this machine, or an address.
-fn source_of(remote: Option<&str>, proof: &Proof) -> Source {
+pub(crate) fn source_of(remote: Option<&str>, proof: &Proof) -> Source {
     let ip = |text: &str| {
         text.parse()
             .map(|it: SocketAddr| it.ip())
@@ -130,7 +49,7 @@ fn retained(authorize: &Authorize) -> Authorize {
 }
 
 /// Asks the policy about an app, in a task of its own.
-pub(crate) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Option<&mut Identity>) {
+pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Option<&mut Identity>) {
     let identity = known.as_deref().cloned().unwrap_or_default();
     let mut validity = Validity::default();
     if let Some(known) = known.filter(|_| authorize.gateway.is_none()) {
@@ -238,14 +157,14 @@ fn report(door: &Door, applicant: &Applicant, failure: PolicyFailure) -> Admissi
 }
 
 #[derive(Debug, Clone, Copy, thiserror::Error)]
-pub(super) enum PolicyFailure {
+pub(crate) enum PolicyFailure {
     #[error("the register policy panicked")]
     Panicked,
     #[error("the register policy timed out")]
     TimedOut,
 }
 
-pub(super) async fn decide(
+pub(crate) async fn decide(
     driver: &Driver,
     applicant: &Applicant,
 ) -> Result<Admission, PolicyFailure> {

@@ -10,11 +10,12 @@ use nacp_proto::{Decl, Entry, RequestKind, Text};
 
 use super::cancelling::Cancelling;
 use super::delivering::Delivering;
-use super::handler::{Handler, Sequential, SkipAbandoned, Timed, Wrappable};
-use super::middleware::{Chain, HandlerKind, Middleware};
-use super::table::{Handlers, entries};
+use super::middleware::{Chain, HandlerKind, Layer};
+use super::{Handler, Sequential, SkipAbandoned, Timed, Wrappable};
 use crate::driver::Driver;
+use crate::driver::options::Middleware;
 use crate::executor::SharedHandler;
+use crate::serving::table::{Handlers, entries};
 
 /// A handler with its entry in the declaration.
 #[non_exhaustive]
@@ -72,7 +73,8 @@ impl Registration {
 
     /// Adds the wrappers that it needs, from the inside out. `outer` is the app's middleware.
     fn wrapped(&self, outer: &[Middleware]) -> SharedHandler<Driver> {
-        let middleware = [outer, &self.middleware].concat();
+        let middleware = outer.iter().chain(&self.middleware);
+        let middleware = Vec::from_iter(middleware.filter_map(Middleware::layer));
         let mut inner = Arc::clone(&self.handler);
         let has_streams = self.streaming.is_some();
         if self.is_cancellable() {
@@ -86,7 +88,7 @@ impl Registration {
         }
         let mut handler: SharedHandler<Driver> = match middleware.first() {
             None => inner,
-            Some(&Middleware { handler_of, .. }) => handler_of(Chain {
+            Some(&Layer { handler_of, .. }) => handler_of(Chain {
                 middleware,
                 handler: inner,
                 kind: self.handler_kind(),

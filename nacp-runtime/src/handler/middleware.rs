@@ -11,18 +11,19 @@ use nacp_jobs::Failure;
 use nacp_link::Answer;
 use nacp_proto::{AppId, Headers, Payload};
 
-use super::handler::{Handler, Timed, Wrappable, panicked, skipped};
 use super::invocation::Invocation;
+use super::{Handler, Timed, Wrappable, panicked, skipped};
 use crate::HandlerError;
 use crate::driver::Driver;
+use crate::driver::options::Middleware;
 use crate::executor::SharedHandler;
 use crate::executor::run_state::{Pass, Run};
 
 type Handled = Result<Payload, HandlerError>;
 
-/// A function that runs in place of a handler, and may [proceed](Incoming::proceed) to it.
+/// What a [`Middleware`] holds.
 #[derive(Clone)]
-pub struct Middleware {
+pub(super) struct Layer {
     function: Arc<dyn Fn(Incoming) -> BoxFuture<'static, Handled> + Send + Sync>,
     /// Makes a chain a handler. As a pointer, it keeps that code out of programs without middleware.
     pub(super) handler_of: fn(Chain) -> SharedHandler<Driver>,
@@ -34,16 +35,15 @@ impl Middleware {
     where
         Fut: Future<Output = Result<Payload, HandlerError>> + Send + 'static,
     {
-        Self {
+        Self(Arc::new(Layer {
             function: Arc::new(move |request| Box::pin(function(request))),
             handler_of: Chain::into_handler,
-        }
+        }))
     }
-}
 
-impl fmt::Debug for Middleware {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Middleware").finish_non_exhaustive()
+    /// Never returns `None`, since [`new`](Self::new) is the only constructor.
+    pub(super) fn layer(&self) -> Option<Layer> {
+        self.0.downcast_ref().cloned()
     }
 }
 
@@ -171,7 +171,7 @@ impl Incoming {
 
     async fn run_next(mut self) -> Handled {
         let chain = Arc::clone(&self.chain);
-        if let Some(Middleware { function: next, .. }) = chain.middleware.get(self.depth) {
+        if let Some(Layer { function: next, .. }) = chain.middleware.get(self.depth) {
             self.depth += 1;
             return next(self).await;
         }
@@ -212,9 +212,9 @@ impl Drop for CancelOnDrop {
 
 /// A handler with its middleware, the outermost first.
 pub(super) struct Chain {
-    pub(crate) middleware: Vec<Middleware>,
-    pub(crate) handler: Arc<dyn Wrappable>,
-    pub(crate) kind: HandlerKind,
+    pub(super) middleware: Vec<Layer>,
+    pub(super) handler: Arc<dyn Wrappable>,
+    pub(super) kind: HandlerKind,
 }
 
 impl Chain {

@@ -1,5 +1,11 @@
 //! A handler, and the wrappers in which the driver runs it.
 
+mod cancelling;
+mod delivering;
+pub(crate) mod invocation;
+pub(crate) mod middleware;
+pub(crate) mod registration;
+
 use std::any::Any;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +21,6 @@ use nacp_link::Answer;
 use nacp_proto::Payload;
 use tokio::task::coop::unconstrained;
 
-use super::invocation::Invocation;
 use crate::clock::now;
 use crate::driver::Driver;
 use crate::executor::pace::{Pace, Polls, SLOW_POLL};
@@ -23,6 +28,7 @@ use crate::executor::run_state::{Run, TimeSlice};
 use crate::executor::{DynHandler, SharedHandler};
 use crate::sync::mutex::Mutex;
 use crate::sync::per_caller::PerCaller;
+use invocation::Invocation;
 
 /// Serves an ability or runs a job.
 pub trait Handler: Send + Sync + 'static {
@@ -35,7 +41,7 @@ pub trait Handler: Send + Sync + 'static {
 }
 
 /// Measures a handler's polls, and catches its panics.
-pub(super) struct Timed<H> {
+struct Timed<H> {
     handler: H,
     polls: Polls,
     #[cfg(feature = "metrics")]
@@ -43,7 +49,7 @@ pub(super) struct Timed<H> {
 }
 
 impl<H> Timed<H> {
-    pub(crate) fn new(handler: H) -> Self {
+    fn new(handler: H) -> Self {
         Self {
             handler,
             polls: Polls::new(),
@@ -123,7 +129,7 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
 }
 
 /// A handler that can also run inside middleware, which is then timed together with it.
-pub(super) trait Wrappable: DynHandler<Driver> {
+trait Wrappable: DynHandler<Driver> {
     fn call_untimed(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer>;
 
     /// Returns a smaller future, for a wrapper whose own panics are caught.
@@ -142,7 +148,7 @@ impl<H: Handler> Wrappable for Timed<H> {
 }
 
 /// Starts a request only if its caller still waits (specification, 8.1.9).
-pub(super) struct SkipAbandoned(pub(crate) SharedHandler<Driver>);
+struct SkipAbandoned(SharedHandler<Driver>);
 
 impl DynHandler<Driver> for SkipAbandoned {
     fn start(
@@ -167,20 +173,20 @@ impl DynHandler<Driver> for SkipAbandoned {
 }
 
 /// A refusal would make a dispatcher try another worker.
-pub(crate) fn skipped() -> Answer {
+fn skipped() -> Answer {
     tracing::debug!("skipping a request whose caller has given up");
     Failure::new("the caller gave up before the handler started").failed()
 }
 
 /// Runs each caller's requests one after another.
-pub(super) struct Sequential {
+struct Sequential {
     handler: SharedHandler<Driver>,
     /// Tokio's mutex is fair.
     turns: Mutex<PerCaller<tokio::sync::Mutex<()>>>,
 }
 
 impl Sequential {
-    pub(crate) fn new(handler: SharedHandler<Driver>) -> Self {
+    fn new(handler: SharedHandler<Driver>) -> Self {
         let turns = Mutex::default();
         Self { handler, turns }
     }
@@ -223,7 +229,7 @@ impl DynHandler<Driver> for Sequential {
     }
 }
 
-pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Answer {
+fn panicked(panic: &(dyn Any + Send)) -> Answer {
     let owned = || panic.downcast_ref::<String>().map(String::as_str);
     let text = panic
         .downcast_ref::<&str>()

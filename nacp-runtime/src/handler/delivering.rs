@@ -6,14 +6,14 @@ use nacp_jobs::{Failure, StreamOwner};
 use nacp_link::Answer;
 use nacp_proto::Payload;
 
-use super::handler::{Handler, Wrappable};
+use super::invocation::Invocation;
+use super::{Handler, Wrappable};
 use crate::driver::Flush;
 use crate::pending::streams::Half;
-use crate::serving::invocation::Invocation;
 
 /// Reports a handler's start, and holds its success until its output has ended, so that middleware and metrics see a stream that is
 /// cut short.
-pub(super) struct Delivering(pub(crate) Arc<dyn Wrappable>);
+pub(super) struct Delivering(pub(super) Arc<dyn Wrappable>);
 
 impl Handler for Delivering {
     // An `async fn` would keep room for the argument and the answer in every idle stream.

@@ -8,7 +8,7 @@ use futures_util::future::join;
 use nacp_jobs::Change;
 use nacp_store::{Entries, StorageError};
 
-use crate::driver::Driver;
+use super::Driver;
 
 impl Driver {
     /// Resumes the jobs loaded from [`Options::storage`](crate::Options::storage). Call it once, before any connection.
@@ -35,7 +35,7 @@ pub(crate) fn to_bytes(changes: Vec<Change>) -> Vec<nacp_store::Change> {
 }
 
 /// The task outlives the node, because interrupted handlers may still write a checkpoint.
-pub(crate) fn spawn_write(owner: &Arc<Driver>, changes: Vec<Change>) {
+pub(super) fn spawn_write(owner: &Arc<Driver>, changes: Vec<Change>) {
     let driver = Arc::clone(owner);
     owner.scheduler.spawn_boxed(async move {
         let mut written = guarded(store(&driver, changes)).await;

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use nacp_bus::{EventBus, escape_segment};
-use nacp_link::{Answer, LinkState, Refused, Undelivered};
-use nacp_proto::{AppId, MessageId, Payload, RequestKind, Text};
+use nacp_link::{Answer, Refused};
+use nacp_proto::{MessageId, Payload, RequestKind, Text};
 use tokio::sync::mpsc;
 
-use super::observers::notices::{Notice, Overflow, response_payload, signal_payload};
-use crate::driver::{Driver, Flush};
+use super::{Driver, Flush};
+use crate::events::observers::notices::{Notice, Overflow, response_payload, signal_payload};
 use crate::events::{Events, Value};
-use crate::sync::waiters::delivered;
 
 impl Driver {
     /// Returns the bus of local listeners.
@@ -56,60 +55,6 @@ impl Driver {
         })
     }
 
-    /// Sends an event to one app's matching subscriptions, with backpressure. Returns their number.
-    ///
-    /// Cancelling skips the subscriptions that still wait for capacity.
-    ///
-    /// # Errors
-    ///
-    /// Returns why the event was not sent to one of them.
-    pub async fn notify(
-        self: &Arc<Self>,
-        app: &AppId,
-        name: &str,
-        payload: &Payload,
-    ) -> Result<usize, Undelivered> {
-        // A loop of notifies that never waits must still yield.
-        tokio::task::coop::consume_budget().await;
-        let name = Text::new(name);
-        let (mut waiting, mut result) = (Vec::new(), Ok(()));
-        let hits = self.feed(Flush::Later, |state, now| {
-            let (node, remotes) = (state.endpoint.node_mut(), &mut state.observers.remotes);
-            if !node.is_addressable(app) {
-                result = Err(Undelivered::UnverifiedId);
-                return 0;
-            }
-            let must_wait = node.link_state(app) != Some(LinkState::Online)
-                || state.pending.senders.len(app) > 0;
-            remotes.each_hit_of(app, &name, |subscription| {
-                let sent = if must_wait {
-                    Err(Refused::Full)
-                } else {
-                    node.notify(now, subscription, &name, payload, None)
-                };
-                match sent {
-                    Ok(()) => {}
-                    Err(Refused::Full) => waiting.push(subscription.clone()),
-                    Err(Refused::Undelivered(reason)) => result = Err(reason),
-                }
-            })
-        });
-        for subscription in waiting {
-            let sending = self.send(app, |state, now| {
-                state.send_awaited(|endpoint, token| {
-                    endpoint
-                        .node_mut()
-                        .notify(now, &subscription, &name, payload, Some(token))
-                })
-            });
-            result = result.and(match sending.await {
-                Ok(((), mut pending)) => delivered(&pending.settled().await),
-                Err(reason) => Err(reason),
-            });
-        }
-        result.map(|()| hits)
-    }
-
     #[inline]
     pub(crate) fn emit_of_request(
         self: &Arc<Self>,
@@ -132,7 +77,7 @@ impl Driver {
 }
 
 #[inline]
-pub(crate) fn emit_response(
+pub(super) fn emit_response(
     driver: &Arc<Driver>,
     id: &MessageId,
     kind: RequestKind,
@@ -142,7 +87,7 @@ pub(crate) fn emit_response(
 }
 
 /// Emits notices in order until the node has ended, and then removes all listeners.
-pub(crate) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Receiver<Box<Notice>>) {
+pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Receiver<Box<Notice>>) {
     while let Some(notice) = notices.recv().await {
         match *notice {
             Notice::Report(report) => drop(

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use nacp_link::Answer;
 use nacp_proto::Payload;
 
-use crate::driver::{Driver, Flush};
-use crate::events::emit::emit_response;
+use super::emit::emit_response;
+use super::{Driver, Flush};
 use crate::executor::run_state::Run;
 use crate::executor::scheduler::Scheduler;
 use crate::executor::{Answers, Host};
@@ -48,7 +48,7 @@ impl Host for Driver {
     }
 }
 
-pub(crate) fn respond_all(driver: &Arc<Driver>, flush: Flush<'_>, mut answers: Answers) {
+pub(super) fn respond_all(driver: &Arc<Driver>, flush: Flush<'_>, mut answers: Answers) {
     for (run, answer) in &answers {
         claim_response(driver, run, answer);
     }
@@ -63,7 +63,7 @@ pub(crate) fn respond_all(driver: &Arc<Driver>, flush: Flush<'_>, mut answers: A
 
 /// Publishes a run's first response on the bus. Returns `false` for a later one.
 #[inline]
-pub(super) fn claim_response(driver: &Arc<Driver>, run: &Run, answer: &Answer) -> bool {
+pub(crate) fn claim_response(driver: &Arc<Driver>, run: &Run, answer: &Answer) -> bool {
     let is_first = run.claim_response();
     if is_first {
         emit_response(driver, &run.id, run.kind, answer);

@@ -11,8 +11,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::standing_target::Forever;
 use super::supplier::Supplier;
-use crate::dialling::error::ConnectError;
-use crate::dialling::reconnect::Reconnect;
+use crate::dialler::reconnect::Reconnect;
+use crate::error::connect::ConnectError;
 use crate::sync::mutex::Mutex;
 
 /// The options of [`Driver::connect`](crate::Driver::connect).
