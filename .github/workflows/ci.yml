@@ -57,5 +57,5 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo run -p nacp-cli -- demo
       - run: cargo test --workspace
-      - run: cargo test --workspace --test cli --test service --test compat --test compat_cli --test layering --test sessions
+      - run: cargo test --workspace --test cli --test service --test compat --test compat_cli --test layering --test pages
       - run: cargo test --workspace --config .ci/optimize.toml --lib -- --ignored
