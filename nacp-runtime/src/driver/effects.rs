@@ -9,17 +9,14 @@ use nacp_link::{Cause, Event, PeerId, RunningId};
 
 use super::deferred::Deferred;
 use super::{Driver, State, authorize, dial, redial, store};
-use crate::clock::{now, wall_clock_at};
+use crate::clock::now;
 use crate::events::observers::notices::Notice;
-use crate::hub::running;
 use crate::pending::streams::Half;
 
 impl State {
     #[inline]
     pub(crate) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
-        if driver.options.hub.is_some() {
-            self.endpoint.set_hub_clock(now, wall_clock_at(now));
-        }
+        super::hub::set_clock(driver, &mut self.endpoint, now);
         let login = self.endpoint.node().login().0;
         if driver.login.load(Relaxed) != login {
             driver.login.store(login, Relaxed);
@@ -183,9 +180,9 @@ impl State {
         let (notices, wakes) = (&mut self.observers.notices, &mut out.wakes);
         match effect {
             Effect::Write(changes) => store::spawn_write(driver, changes),
-            Effect::HubWrite(changes) => running::spawn_write(driver, changes),
-            Effect::HubRead(keys) => running::spawn_read(driver, keys),
-            Effect::HubRewound => running::spawn_fence(driver),
+            Effect::HubWrite(_) | Effect::HubRead(_) | Effect::HubRewound => {
+                super::hub::route(driver, effect)
+            }
             Effect::Starting(caller) => self.start_order.reserve(now, &caller),
             Effect::Start(start) => {
                 let (handler, job) = (self.handlers.of_job(&start), self.serving.add_job(*start));

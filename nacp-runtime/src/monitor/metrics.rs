@@ -1,5 +1,7 @@
 //! Reporting through the `metrics` crate.
 
+mod hub;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -94,7 +96,7 @@ impl Driver {
     }
 
     fn publish_values(&self) {
-        self.publish_queues();
+        hub::publish(self);
         let app = self.app.to_string();
         let (info, totals, links) = {
             let mut state = self.lock();
@@ -155,45 +157,6 @@ impl Driver {
         counter!("nacp_reports_total", "app" => app, "reason" => HANDSHAKE_FAILED).increment(1);
     }
 
-    fn publish_queues(&self) {
-        let queues = self.lock().endpoint.queues(now());
-        for queue in queues {
-            let labels = [("app", self.app.to_string()), ("name", queue.name)];
-            let stages = [
-                ("queued", queue.queued),
-                ("delayed", queue.delayed),
-                ("paused", queue.paused),
-                ("running", queue.running),
-                ("succeeded", queue.succeeded),
-                ("failed", queue.failed),
-                ("aborted", queue.aborted),
-            ];
-            for (stage, count) in stages {
-                let [app, name] = labels.clone();
-                gauge!("nacp_hub_jobs", &[app, name, ("stage", stage.to_owned())])
-                    .set(count as f64);
-            }
-            let slots = queue
-                .workers
-                .iter()
-                .map(|worker| worker.slots)
-                .filter(|slots| *slots > 0);
-            gauge!("nacp_hub_oldest_queued_seconds", &labels)
-                .set(queue.oldest_age_ms as f64 / 1000.0);
-            gauge!("nacp_hub_workers", &labels).set(slots.clone().count() as f64);
-            gauge!("nacp_hub_slots", &labels).set(slots.sum::<u64>() as f64);
-            gauge!("nacp_hub_queue_paused", &labels).set(u8::from(queue.is_paused));
-            for schedule in queue.schedules {
-                let [app, name] = labels.clone();
-                counter!(
-                    "nacp_hub_skipped_ticks_total",
-                    &[app, name, ("schedule", schedule.id)]
-                )
-                .absolute(schedule.skipped);
-            }
-        }
-    }
-
     pub(crate) fn record_handler(
         &self,
         durations: &Durations,
@@ -252,19 +215,7 @@ pub(crate) async fn publish(driver: Arc<Driver>) {
 }
 
 fn describe() {
-    describe_gauge!("nacp_hub_jobs", "A hub's jobs in each stage.");
-    describe_gauge!(
-        "nacp_hub_oldest_queued_seconds",
-        Unit::Seconds,
-        "Age of the oldest queued job."
-    );
-    describe_gauge!("nacp_hub_queue_paused", "1 while the queue is paused.");
-    describe_counter!(
-        "nacp_hub_skipped_ticks_total",
-        "Ticks of a schedule that made no job."
-    );
-    describe_gauge!("nacp_hub_workers", "Workers that accept the job.");
-    describe_gauge!("nacp_hub_slots", "Slots of those workers, free or in use.");
+    hub::describe();
     describe_gauge!(
         "nacp_connections",
         "Open connections, including unregistered ones."
