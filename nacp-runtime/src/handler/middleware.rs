@@ -13,9 +13,9 @@ use nacp_proto::{AppId, Headers, Payload};
 
 use super::invocation::Invocation;
 use super::{Handler, Timed, Wrappable, panicked, skipped};
-use crate::HandlerError;
 use crate::driver::Driver;
 use crate::driver::options::Middleware;
+use crate::error::handler::HandlerError;
 use crate::executor::SharedHandler;
 use crate::executor::run_state::{Pass, Run};
 

@@ -9,6 +9,7 @@ use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Totals, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal};
 
 use crate::driver::Driver;
+use crate::driver::waits::Waits;
 use crate::events::observers::links::LinkWatch;
 use crate::executor::budget::cooperate;
 
@@ -59,7 +60,7 @@ impl Driver {
 
     /// Internal to this workspace, and not covered by semantic versioning.
     #[doc(hidden)]
-    pub const fn waits(&self) -> crate::Waits {
+    pub const fn waits(&self) -> Waits {
         self.waits
     }
 

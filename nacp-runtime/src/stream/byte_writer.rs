@@ -7,7 +7,7 @@ use futures_util::SinkExt as _;
 use tokio::io::AsyncWrite;
 
 use super::sender::Sender;
-use crate::StreamError;
+use crate::error::stream::StreamError;
 
 /// The size of a stream's first window.
 const MAX_CHUNK: usize = 64 << 10;

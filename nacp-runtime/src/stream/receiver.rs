@@ -9,7 +9,7 @@ use nacp_proto::Payload;
 use serde::de::DeserializeOwned;
 
 use super::StreamReader;
-use crate::StreamError;
+use crate::error::stream::StreamError;
 
 /// The receiving end of a stream. As a [`Stream`], it has any failure as its last item.
 ///

@@ -10,7 +10,7 @@ use nacp_proto::Draft;
 use serde::Serialize;
 
 use super::StreamWriter;
-use crate::StreamError;
+use crate::error::stream::StreamError;
 
 type Sent = Result<(), StreamError>;
 

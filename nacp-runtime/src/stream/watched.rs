@@ -7,8 +7,8 @@ use nacp_proto::Payload;
 use serde::Serialize;
 use tokio::sync::watch;
 
-use crate::StreamError;
 use crate::clock::{now, sleep_until};
+use crate::error::stream::StreamError;
 use crate::handler::invocation::Invocation;
 
 /// A `main` that returns or panics may drop its sender just before its app. Its clients must not take that for the value's end.

@@ -12,8 +12,8 @@ use nacp_link::Undelivered;
 use nacp_proto::{Payload, RequestKind, Signal};
 
 use super::Call;
-use crate::RequestError;
 use crate::clock::now;
+use crate::error::request::RequestError;
 use crate::handler::invocation::Invocation;
 use crate::sync::mutex::Mutex;
 
