@@ -65,7 +65,7 @@ find_more_tests() {
 # simulate FILTER... runs those tests of the link's and the jobs' simulations, and the spool's seeds, optimized and with assertions.
 simulate() {
     local -x CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
-    test_matching "$*" cargo test --release --no-fail-fast -p nacp-link -p nacp-jobs --features nacp-jobs/http --test simulation -- --include-ignored
+    test_matching "$*" cargo test --release --no-fail-fast -p nacp-link -p nacp-jobs -p nacp-hub --features nacp-jobs/http --test simulation -- --include-ignored
     test_matching every_seed cargo test --release -p nacp-spool --lib --
 }
 

@@ -11,24 +11,22 @@ mod transports;
 
 mod jobs;
 
-mod limits;
+#[cfg(feature = "hub")]
+mod hub;
 
-mod store;
+mod limits;
 
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use nacp_link::Config;
-use nacp_proto::{AppId, AppIdError, Entry};
-use nacp_runtime::Hub;
+use nacp_proto::{AppId, AppIdError};
 
 use crate::connection::Sockets;
-use crate::hub::ScheduleError;
-use crate::store::JobStorage;
+use crate::store::Entries;
 use crate::{Handlers, IntoAppId, NApp};
 pub use start::StartError;
-use store::Store;
 
 /// Configures and starts an [`NApp`]. Invalid settings are reported by [`start`](Self::start).
 ///
@@ -63,7 +61,8 @@ use store::Store;
 /// | `macros` | `#[nacp::service]` |
 /// | `tower` | tower's layers as [middleware](crate::middleware), and clients as its services |
 /// | `store` | `JobStore`, which persists [`jobs`](Self::jobs) in a file |
-/// | `postgres` | `PostgresStore`, which stores a hub's jobs in PostgreSQL |
+/// | `hub` | `Builder::hub`, which makes the app a [durable job queue](crate::hub) |
+/// | `postgres` | `PostgresStore`, which stores a hub's jobs in PostgreSQL; implies `hub` |
 /// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
 /// | `streamable-http` | dialling `http://` addresses, such as NASDK's; with `tls` also `https://` |
@@ -71,7 +70,7 @@ use store::Store;
 /// | `axum` | `nacp::axum::route`, which serves the app on an axum server's port |
 /// | `schema` | JSON Schemas for handler arguments and results |
 /// | `typescript` | `nacp::typescript::module`, which generates a service's TypeScript client |
-/// | `cron` | cron expressions and time zones for a hub's [schedules](crate::hub::Recurrence) |
+/// | `cron` | cron expressions and time zones for a hub's schedules; implies `hub` |
 /// | `metrics` | reporting through the `metrics` crate |
 #[must_use = "a builder does nothing until `start` is called"]
 pub struct Builder {
@@ -84,10 +83,8 @@ pub struct Builder {
     max_message_bytes: Option<u64>,
     handlers: Handlers,
     jobs: nacp_jobs::Config,
-    storage: Option<Store<Arc<dyn JobStorage>>>,
-    hub: Option<Store<Hub>>,
-    hub_jobs: Vec<Entry>,
-    schedule_check: Result<(), ScheduleError>,
+    /// Only [`jobs`](Self::jobs) names this function, so that a program without a store does not link its reader.
+    restore: Option<fn(&Arc<nacp_runtime::Driver>, Entries)>,
     names: Option<PathBuf>,
 }
 
@@ -116,10 +113,7 @@ impl Builder {
             max_message_bytes: None,
             handlers: Handlers::default(),
             jobs: nacp_jobs::Config::default(),
-            storage: None,
-            hub: None,
-            hub_jobs: Vec::new(),
-            schedule_check: Ok(()),
+            restore: None,
             names: None,
         }
     }

@@ -205,7 +205,7 @@ impl JobContext {
         self.invocation.key()
     }
 
-    /// Returns the number of this attempt, from 1, if a [hub](crate::Builder::hub) owns the job; otherwise 1.
+    /// Returns the number of this attempt, from 1, if a [hub](crate::hub) owns the job; otherwise 1.
     ///
     /// A superseded attempt can run beside its successor until its worker is reachable again. Use the number as a fencing
     /// token, or in the names of temporary files.

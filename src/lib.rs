@@ -42,8 +42,8 @@
 //! | Download a stream | a method with a [`stream::Sender`] | [`service::Download`] |
 //! | Check or log every request | [`Builder::wrap`] | [`service::Client::with_header`] |
 //! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`service::JobCall::key`] |
-//! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::enqueue`] |
-//! | Schedule jobs, and run batches | [`hub::HubSchedule`] | [`NApp::submitter`] |
+//! | Queue jobs for stateless workers | `Builder::hub` (feature `hub`) | [`NApp::enqueue`] |
+//! | Schedule jobs, and run batches | `hub::HubSchedule` | [`NApp::submitter`] |
 //! | Balance load across workers | [`Builder::at_most`] | [`service::Client::any`] |
 //! | Publish events | [`NApp::emit`] | [`NApp::subscribe`] |
 //! | Relay between apps | [`Builder::gateway`] | [`NApp::connect`] |

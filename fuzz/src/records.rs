@@ -2,9 +2,9 @@ use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 use std::time::{Duration, Instant};
 
+use nacp_hub::{HubConfig, HubEndpoint as _, HubIndex, HubSchedule, Recurrence};
 use nacp_jobs::{
-    BulkAction, Change, Config, Effect, Endpoint, HubConfig, HubIndex, HubSchedule, JobPage,
-    JobQuery, JobSelection, Recurrence, wire,
+    BulkAction, Change, Config, Effect, Endpoint, JobPage, JobQuery, JobSelection, wire,
 };
 use nacp_link::{Answer, Node, Token};
 use nacp_proto::{AppId, Payload};

@@ -4,7 +4,7 @@ mod duration;
 
 use std::time::{Duration, SystemTime};
 
-use nacp_jobs::{Rate, Recurrence};
+use nacp_hub::{Rate, Recurrence};
 
 const DAY: Duration = Duration::from_secs(86_400);
 

@@ -10,7 +10,8 @@ mod ending;
 #[cfg(test)]
 mod table;
 
-pub(crate) use ending::{Cause, Ending, Evidence, Started, is_transient};
+pub use ending::is_transient;
+pub(crate) use ending::{Cause, Ending, Evidence, Started};
 
 /// What a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -32,7 +32,7 @@ const RETURN_TIME: Duration = Duration::from_secs(5);
 const RESTART_TIME: Duration = Duration::from_secs(30);
 
 /// Returns how long apps take to return after an outage, assuming that they back off as far as this one.
-pub(crate) fn return_time(io: &Io) -> Duration {
+pub fn return_time(io: &Io) -> Duration {
     RETURN_TIME.saturating_add(io.node.config().waits().longest_backoff)
 }
 
@@ -144,7 +144,8 @@ impl Directory {
     }
 
     /// Returns the gateway and the declaration of a reachable app.
-    pub(crate) fn get(&self, app: &AppId) -> Option<(Option<&AppId>, &Decl)> {
+    #[doc(hidden)]
+    pub fn get(&self, app: &AppId) -> Option<(Option<&AppId>, &Decl)> {
         let listed = || {
             self.online_gateways()
                 .find_map(|(name, gateway)| Some((Some(name), &**gateway.members.get(app)?)))
@@ -156,13 +157,15 @@ impl Directory {
     }
 
     /// Returns whether this app's own connections explain the absence of a worker.
-    pub(crate) fn is_cut_off(&self, via_gateway: bool) -> bool {
+    #[doc(hidden)]
+    pub fn is_cut_off(&self, via_gateway: bool) -> bool {
         self.direct.is_empty()
             || (via_gateway && !self.gateways.is_empty() && self.online_gateways().next().is_none())
     }
 
     /// Returns when this app last started, reconnected or resumed. Workers may have been returning since.
-    pub(crate) const fn reconnected_at(&self) -> Instant {
+    #[doc(hidden)]
+    pub const fn reconnected_at(&self) -> Instant {
         self.reconnected_at
     }
 

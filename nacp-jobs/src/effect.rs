@@ -30,10 +30,10 @@ pub enum Effect {
     /// Write these changes atomically, then call [`handle_written`](crate::Endpoint::handle_written). At most one
     /// write is outstanding.
     Write(Vec<Change>),
-    /// Write these changes atomically to the hub's store, then call [`handle_hub_written`](crate::Endpoint::handle_hub_written).
+    /// Write these changes atomically to the hub's store, then call `handle_hub_written`.
     /// At most one is outstanding.
     HubWrite(Vec<Change>),
-    /// Read these keys from the hub's store, then call [`handle_hub_read`](crate::Endpoint::handle_hub_read). At most one is
+    /// Read these keys from the hub's store, then call `handle_hub_read`. At most one is
     /// outstanding; it may overlap a write of other keys.
     HubRead(Vec<Vec<u8>>),
     /// The hub's store has lost a write that it had confirmed. The hub uses it no more: call

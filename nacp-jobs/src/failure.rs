@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) const FAILED: &str = "processor-failed";
 pub(crate) const REJECTED: &str = "processor-rejected";
-pub(crate) const KEY_IN_USE: &str = "key-in-use";
+pub const KEY_IN_USE: &str = "key-in-use";
 
 /// What a worker must do to accept a hub that it has not dialled.
-pub(crate) const GRANT_ATTEMPTS: &str = "grant the hub `NApp.attempt` at the worker, with `Allowed::run` in Rust, `--hub` in `nacp-cli work`, or the option `hubs`";
+pub const GRANT_ATTEMPTS: &str = "grant the hub `NApp.attempt` at the worker, with `Allowed::run` in Rust, `--hub` in `nacp-cli work`, or the option `hubs`";
 
 /// The id of every internal error of a store, whose journal logs them.
 pub(crate) const STORE: &str = "job-store";
@@ -138,19 +138,22 @@ impl Failure {
         self.answer(REJECTED)
     }
 
-    pub(crate) fn answer(&self, why: &str) -> Answer {
+    #[doc(hidden)]
+    pub fn answer(&self, why: &str) -> Answer {
         Answer::not_ok(why, crate::wire::encode(self))
     }
 
     /// Creates the failure of a request that needs a failing store. Its cause may name a path or a database.
-    pub(crate) fn of_store(error: String) -> Self {
+    #[doc(hidden)]
+    pub fn of_store(error: String) -> Self {
         Self {
             error_id: Some(Text::from_static(STORE)),
             ..Self::new(error).unavailable()
         }
     }
 
-    pub(crate) const fn unavailable(mut self) -> Self {
+    #[doc(hidden)]
+    pub const fn unavailable(mut self) -> Self {
         self.is_unavailable = true;
         self
     }
@@ -160,7 +163,8 @@ impl Failure {
         self.unavailable()
     }
 
-    pub(crate) fn read(payload: &Payload) -> Self {
+    #[doc(hidden)]
+    pub fn read(payload: &Payload) -> Self {
         payload.decode().unwrap_or_default()
     }
 
@@ -171,11 +175,13 @@ impl Failure {
     }
 
     /// Returns whether repeating an idempotent request may succeed.
-    pub(crate) fn is_temporary(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_temporary(&self) -> bool {
         self.is_unavailable || self.is(nacp_link::ANSWER_LOST)
     }
 
-    pub(crate) fn is(&self, kind: &str) -> bool {
+    #[doc(hidden)]
+    pub fn is(&self, kind: &str) -> bool {
         self.kind.as_deref() == Some(kind)
     }
 }
@@ -217,12 +223,12 @@ impl FailureClass {
 }
 
 /// Returns the text that an outsider gets for an internal error (specification, 20.5).
-pub(crate) fn withheld(id: &str) -> String {
+pub fn withheld(id: &str) -> String {
     format!("internal error {id}")
 }
 
 /// Returns the payload of an error response as an outsider may see it.
-pub(crate) fn for_outsider(payload: Payload) -> Payload {
+pub fn for_outsider(payload: Payload) -> Payload {
     let mut failure = Failure::read(&payload);
     match &failure.error_id {
         Some(id) => {
@@ -255,7 +261,7 @@ pub(crate) fn is_ambiguous(why: Option<&str>, payload: &Payload) -> bool {
 }
 
 /// Marks a refusal of a request that foreign apps do not know.
-pub(crate) fn understood(refusal: Answer) -> Answer {
+pub fn understood(refusal: Answer) -> Answer {
     let Some(why) = refusal
         .why()
         .filter(|why| is_ambiguous(Some(why), refusal.payload()))
@@ -309,30 +315,30 @@ pub(crate) fn recalled() -> Answer {
         .rejected()
 }
 
-pub(crate) fn forbidden() -> Answer {
+pub fn forbidden() -> Answer {
     Answer::not_ok("forbidden", Payload::empty())
 }
 
-pub(crate) fn not_found(error: impl Into<String>) -> Answer {
+pub fn not_found(error: impl Into<String>) -> Answer {
     Failure::new(error).of_kind(Failure::NOT_FOUND).failed()
 }
 
-pub(crate) fn unknown_job(name: &str) -> Answer {
+pub fn unknown_job(name: &str) -> Answer {
     not_found(format!("the hub accepts no job named `{name}`"))
 }
 
-pub(crate) fn bad_argument(error: &impl std::fmt::Display) -> Answer {
+pub fn bad_argument(error: &impl std::fmt::Display) -> Answer {
     invalid(format!("cannot read the argument: {error}"))
 }
 
 /// Refuses a request that neither another worker nor a retry would take.
-pub(crate) fn invalid(error: String) -> Answer {
+pub fn invalid(error: String) -> Answer {
     Failure::new(error)
         .of_kind(Failure::BAD_ARGUMENT)
         .rejected()
 }
 
-pub(crate) fn expired() -> Answer {
+pub fn expired() -> Answer {
     let error = "the worker no longer has this job: its outcome has expired or been evicted, or its store was replaced";
     Failure::new(error).of_kind(Failure::EXPIRED).failed()
 }
@@ -343,15 +349,15 @@ pub(crate) fn evicted() -> Answer {
 }
 
 /// The response of a job that was aborted while no handler was running.
-pub(crate) fn aborted() -> Answer {
+pub fn aborted() -> Answer {
     Failure::new(crate::effect::mailbox::Interrupted::Aborted.to_string())
         .of_kind(Failure::ABORTED)
         .failed()
 }
 
-pub(crate) const TIMEOUT_EXCEEDED: &str = "the attempt exceeded its timeout";
+pub const TIMEOUT_EXCEEDED: &str = "the attempt exceeded its timeout";
 
-pub(crate) fn timed_out() -> Answer {
+pub fn timed_out() -> Answer {
     Failure::new(TIMEOUT_EXCEEDED)
         .of_kind(Failure::TIMED_OUT)
         .failed()
@@ -368,6 +374,6 @@ pub(crate) fn after_abort(answer: Answer) -> Answer {
     }
 }
 
-pub(crate) fn not_running(job: &nacp_proto::MessageId) -> Answer {
+pub fn not_running(job: &nacp_proto::MessageId) -> Answer {
     not_found(format!("no job `{job}` runs here"))
 }

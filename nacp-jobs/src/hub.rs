@@ -1,275 +1,86 @@
-//! A hub: owns jobs in a store, and runs them as attempts on stateless workers (specification, section 16).
-//!
-//! Memory changes at once and the store follows. Whatever another app may rely on waits for the commit as a [`Commit`]. A
-//! write is repeated until it succeeds, so nothing is ever rolled back, and it does not matter whether a failed one took effect.
-//!
-//! Each field of [`Hub`] is a part that owns its state and does not name the hub. What spans several parts is a method of the hub:
-//! [`inputs`] routes what the endpoint passes in, [`requests`] serves apps and schedules, and [`transitions`] moves jobs from state
-//! to state. This file restores a hub, picks its next piece of work, and resumes what has waited for the store.
+//! What an endpoint needs of its hub.
 
-mod attempts;
-pub(crate) mod batch;
-mod callers;
-mod catalog;
-mod clock;
-mod config;
-mod deferred;
-mod inputs;
-mod job;
-mod ledger;
-mod pending;
-mod placement;
-pub(crate) mod rate;
-pub(crate) mod recurrence;
-mod requests;
-mod retention;
-mod rights;
-mod scheduler;
-mod schedules;
-mod storage;
-mod timers;
-mod transitions;
-
+use std::any::Any;
+use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-use nacp_proto::Payload;
+use nacp_link::{Answer, Event, Requested, Settlement};
+use nacp_proto::{AppId, Headers, Payload, Signal};
 
-use crate::ids::JobId;
-use crate::io::Io;
-use crate::owner::keyed::Keyed;
-use callers::Callers;
-use catalog::Job;
-pub use config::{HubConfig, HubConfigError, HubJob};
-use deferred::Lane;
-pub(crate) use inputs::HubInputs;
-use ledger::Ledger;
-use pending::{Commit, Read};
-use placement::Placement;
-use schedules::Schedules;
-pub use storage::format::StoreFormat;
-use storage::format::{self, Meta};
-pub use storage::load::{HubIndex, HubPage, HubStoreError};
-use timers::Timers;
+use crate::directory::Directory;
+use crate::io::{Erased, Io};
+use crate::owner::controls::Operator;
+use crate::wire::status::JobInfo;
+use crate::wire::{Control, Locate};
 
-/// The hub's own app may have a request and a status open for each job, and at least so many messages.
-const MIN_OWN_REQUESTS: usize = 16_384;
+/// `nacp-hub` implements this, and reaches its hub again through [`Endpoint::hub_mut`](crate::Endpoint::hub_mut).
+pub trait HubInputs: Any + Debug + Send + Sync {
+    fn owns(&self, name: &str) -> bool;
 
-#[derive(Debug)]
-pub(crate) struct Hub {
-    ledger: Ledger,
-    placement: Placement,
-    callers: Callers,
-    schedules: Schedules,
-    timers: Timers,
-}
+    fn store_error(&self) -> Option<&str>;
 
-impl Hub {
-    pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, mut index: HubIndex) -> Self {
-        index.meta.iter().for_each(Meta::log_format);
-        let jobs = index.take_jobs();
-        let mut hub = Self {
-            ledger: Ledger::new(io, unix, config, &mut index, &jobs),
-            placement: Placement::default(),
-            callers: Callers::default(),
-            schedules: Schedules::default(),
-            timers: Timers::default(),
-        };
-        hub.restore(io, index, jobs);
-        hub
-    }
+    fn forgotten_keys(&self) -> u64;
 
-    fn restore(&mut self, io: &mut Io, mut index: HubIndex, jobs: Vec<(JobId, Box<Job>)>) {
-        self.placement.set_policies(&self.ledger.config().jobs);
-        for (limiter, date) in index.paces {
-            let age = self.ledger.clock().date(io.now).saturating_sub(date);
-            self.placement
-                .restore_pace(&limiter, age, self.ledger.now(io));
-        }
-        self.restore_jobs(io, jobs, &mut index.archived.segments);
-        self.ledger
-            .restore_archive(index.tuning, index.archived.segments);
-        if self.ledger.catalog().unfinished_jobs() > 0 {
-            let last = JobId(self.ledger.store().last_job());
-            self.callers.readers.expect_callers(io, last);
-        }
-        let has_outcomes = self.ledger.catalog().next_expiry().is_some();
-        for (group, losses) in index.losses {
-            self.ledger.restore_losses(io, group, losses);
-        }
-        for (job, key) in index.evicted {
-            self.ledger.restore_key(io, job, key);
-        }
-        for name in &self.ledger.store().meta.paused {
-            tracing::warn!(job = %name, "this queue is paused");
-            self.placement.set_paused(name, true);
-        }
-        let config = self.ledger.config();
-        match config.check_schedules(&config.schedules) {
-            Ok(()) => self.load_schedules(io, index.cursors),
-            Err(error) => tracing::error!(%error, "running no schedule"),
-        }
-        self.save_run_time(io);
-        self.ledger.trim(io);
-        if has_outcomes {
-            self.ledger.schedule_uptime(io);
-        }
-        self.serve_names(io);
-    }
+    /// Returns whether a shutdown must wait for the store.
+    fn is_finishing(&self) -> bool;
 
-    fn serve_names(&self, io: &mut Io) {
-        for (name, jobs) in self.ledger.catalog().unconfigured() {
-            tracing::warn!(job = %name, jobs, "this name is not configured, but has unfinished jobs; they still need a worker that may offer it");
-        }
-        let names = self.ledger.catalog().names().cloned().collect();
-        let max_jobs = self.ledger.config().max_jobs;
-        let capacity = max_jobs.saturating_mul(2).max(MIN_OWN_REQUESTS);
-        io.open_loopback(names, Keyed::name_of, capacity);
-    }
+    /// Returns whether a drain must wait for a result that is still behind parts.
+    fn delays_drain(&self, io: &Io) -> bool;
 
-    /// Call it after each read and write. While either fails, no attempt can checkpoint, so that time does not count.
-    fn excuse_store_failure(&mut self, io: &mut Io) {
-        let (now, is_failing) = (self.ledger.now(io), self.ledger.store().error().is_some());
-        if let Some(outage) = self.timers.take_store_outage(now, is_failing) {
-            self.extend_timeouts(io, outage);
-        }
-    }
+    /// Adds its jobs to a response to `NApp.jobs`, oldest first.
+    fn list(&self, io: &Io, app: &AppId, jobs: &mut Vec<JobInfo>);
 
-    /// Ends the waits that a failing store has made hopeless.
-    fn abandon_store(&mut self, io: &mut Io) {
-        self.unblock_lanes(io);
-        self.ledger.abandon(io);
-    }
+    fn set_wall_clock(&mut self, now: Instant, unix: Duration);
 
-    /// Does one piece of work, and returns whether there was any. It counts down the `batch_events` that may still be handled.
-    fn step(&mut self, io: &mut Io, batch_events: &mut usize) -> bool {
-        if let Some((read, values)) = self.ledger.poll_read() {
-            self.complete_read(io, read, values);
-        } else if let Some(receipt) = self.callers.readers.poll(io) {
-            self.placement
-                .handle_receipt(io, &self.ledger, &mut self.callers, receipt);
-        } else if self.ledger.is_closed() {
-            return false;
-        } else if let Some(app) = self.placement.poll_worker() {
-            self.serve_worker(io, &app);
-        } else if *batch_events > 0
-            && let Some(event) = self.ledger.poll_batch()
-        {
-            *batch_events -= 1;
-            self.handle_batch_event(io, event);
-        } else if let Some(name) = self.placement.poll_name() {
-            self.fill_slots(io, &name);
-        } else if self.ledger.store().can_write()
-            && self.ledger.store().error().is_none()
-            && let Some((name, quick)) = self.placement.poll_reservations(self.ledger.now(io))
-        {
-            self.reserve_upcoming(io, &name, quick);
-        } else if let Some(jobs) = self.ledger.refresh_positions(io) {
-            jobs.into_iter()
-                .for_each(|id| self.callers.publish(&self.ledger, id));
-        } else {
-            return false;
-        }
-        true
-    }
+    /// Ends the requests that the permissions no longer allow.
+    fn revise_rights(&mut self, io: &mut Io);
 
-    fn set_timers(&mut self, io: &mut Io) {
-        let next = self.next_deadline(io).filter(|_| !self.ledger.is_closed());
-        let tick =
-            (!self.placement.attempts().workers.is_empty()).then(|| self.ledger.config().tick());
-        self.timers.set(io, self.ledger.clock(), next, tick);
-    }
+    /// Changes no more jobs. Their attempts continue, for the next hub to re-attach.
+    fn close(&mut self, io: &mut Io);
 
-    fn next_deadline(&self, io: &Io) -> Option<Instant> {
-        let tick = self.schedules.next_date();
-        let tick = tick.filter(|_| !self.ledger.deferred().is_busy(&Lane::Ticks));
-        let dates = [self.ledger.catalog().next_start(), tick];
-        let date = dates.into_iter().flatten().min();
-        let unhandled = self.ledger.catalog().batches().has_changes().then_some(0);
-        let deadlines = [
-            self.ledger.catalog().next_deadline(),
-            self.ledger.next_trim(),
-            self.placement.scheduler().next_expiry(),
-            self.placement.attempts().reservations.next_review(),
-            unhandled,
-        ];
-        let deadline = deadlines.into_iter().flatten().min();
-        let deadline = deadline.map(|at| self.ledger.clock().instant(at).max(io.now));
-        deadline
-            .into_iter()
-            .chain(date.map(|date| self.ledger.clock().check_at(io, date)))
-            .min()
-    }
+    fn serve(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        ability: &str,
+        argument: (&Payload, Option<&Headers>),
+        operator: Operator,
+    );
 
-    fn complete_commit(&mut self, io: &mut Io, commit: Commit) {
-        match commit {
-            Commit::Accept(id) => {
-                self.ledger.confirm_accept(id);
-                self.callers.publish(&self.ledger, id);
-            }
-            Commit::Abort(id) => {
-                self.ledger.confirm_abort(id);
-                self.callers.publish(&self.ledger, id);
-            }
-            Commit::Rejoin(id, batch) => self.ledger.handle_rejoined(id, batch),
-            Commit::Forget(vacancy) => self.ledger.forget_batch(&vacancy),
-            Commit::Start(mark) => {
-                if self.placement.handle_start_committed(mark) {
-                    self.ledger.note_start(io);
-                }
-            }
-            Commit::Paced(limiter, at) => {
-                self.placement
-                    .confirm_pace(&limiter, at, self.ledger.now(io))
-            }
-            Commit::Overdue(..) if self.ledger.is_closed() => {}
-            Commit::Overdue(id, number) => self.time_out(io, id, number),
-            Commit::Finish(id, verdict, answer) => {
-                self.handle_finish_committed(io, id, verdict, &answer)
-            }
-            Commit::Respond(operator, answer) => operator.respond(io, answer),
-            Commit::Checkpoint(id, report, since) => {
-                self.confirm_checkpoint(io, id, &report, since)
-            }
-            Commit::Control(id, control) => {
-                self.callers.await_control(io, &self.ledger, id, control)
-            }
-            Commit::Release(worker, key, running) => self.placement.release(worker, key, running),
-        }
-    }
+    /// Responds to `NApp.locate`.
+    fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate);
 
-    fn complete_read(&mut self, io: &mut Io, read: Read, mut values: Vec<Option<Payload>>) {
-        match read {
-            Read::Inputs { job, number, moves } => {
-                self.handle_attempt_inputs(io, job, number, moves, values)
-            }
-            Read::Reserved { job, mark, moves } => {
-                self.handle_reserved_inputs(job, mark, moves, values)
-            }
-            Read::Outcome {
-                reader,
-                job,
-                why,
-                parts,
-            } => {
-                let answer = format::answer(why, values.pop().flatten());
-                self.callers.end(reader, job, answer, parts);
-                self.ledger.unpin([job]);
-            }
-            Read::Records(jobs, lane) => {
-                self.handle_records(io, jobs, values);
-                if let Some(lane) = lane {
-                    self.resume_lane(io, &lane);
-                }
-            }
-            Read::Abandoned => {}
-            Read::Log(reader) => reader.respond(io, format::log(values)),
-            Read::Page(reader) => reader.respond(io, values),
-            Read::Report(id, number, request) => {
-                self.placement.handle_log(id, number, values);
-                if let Err(refusal) = self.serve_report(io, &request) {
-                    io.respond(&request.running, refusal);
-                }
-            }
-        }
-    }
+    /// Returns `false`, without responding, if the job is left to this app's worker. `is_local` says whether that has it.
+    fn control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        control: (&Control, &Signal),
+        operator: &Operator,
+        is_local: &dyn Fn(&Io) -> bool,
+    ) -> bool;
+
+    fn handle_report(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer>;
+
+    /// Handles an event of the node. Returns whether it concerns only the hub.
+    fn intercept(&mut self, io: &mut Io, event: &Event) -> bool;
+
+    fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        purpose: &Erased,
+        settlement: Settlement,
+        was_sent: bool,
+    );
+
+    fn handle_room(&mut self, io: &mut Io, app: &AppId);
+
+    fn fire(&mut self, io: &mut Io, directory: &Directory, timer: &Erased);
+
+    /// Stops waiting for the callers that have had their time to return.
+    fn end_absences(&mut self, io: &mut Io);
+
+    /// Does the work that the inputs since the last call have made possible.
+    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>);
 }

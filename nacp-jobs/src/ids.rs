@@ -6,7 +6,7 @@ macro_rules! ids {
     ($($(#[$doc:meta])+ $vis:vis $name:ident;)+) => {$(
         $(#[$doc])+
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        $vis struct $name(pub(crate) u64);
+        $vis struct $name(#[doc(hidden)] pub u64);
     )+};
 }
 
@@ -18,11 +18,11 @@ ids! {
     /// One execution of a job handler.
     pub RunId;
     /// A job that this app owns.
-    pub(crate) JobId;
+    pub JobId;
     /// A request that waits for a job that this app owns.
-    pub(crate) ReaderId;
+    pub ReaderId;
     /// The workers and the queue of one dispatched name.
-    pub(crate) GroupId;
+    pub GroupId;
 }
 
 /// Names this app's ends of a job's two streams: one to write and one to read.
@@ -37,11 +37,14 @@ pub enum StreamOwner {
 
 /// The identity of a keyed job.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct JobKey {
-    pub(crate) name: Text,
-    pub(crate) key: Text,
+pub struct JobKey {
+    #[doc(hidden)]
+    pub name: Text,
+    #[doc(hidden)]
+    pub key: Text,
     /// Whom it [belongs to](crate::owner::scope). `None` only in an earlier store.
-    pub(crate) scope: Option<Text>,
+    #[doc(hidden)]
+    pub scope: Option<Text>,
 }
 
 /// Returns whether a string is a valid idempotency key: 1 to 256 bytes.

@@ -1,5 +1,6 @@
 //! What the state machines act on: the node, the clock, timers and the effect queue.
 
+mod erased;
 mod loopback;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -15,6 +16,7 @@ use crate::calling::submission::Made;
 use crate::effect::Effect;
 use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId, RunId, StreamOwner};
 use crate::wire;
+pub use erased::Erased;
 use loopback::Loopback;
 
 /// Set in the tokens that the endpoint issues, and clear in the driver's.
@@ -39,13 +41,13 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_DENIED: usize = 256;
 
 /// Returns the instant `delay` after `start`.
-pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
+pub fn after(start: Instant, delay: Duration) -> Instant {
     start + delay.min(FOREVER)
 }
 
 /// What an internal token waits for.
 #[derive(Debug, Clone)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     Status(ReaderId),
     Item(ReaderId),
     /// A part that was sent without queueing, with the token of the driver.
@@ -62,7 +64,7 @@ pub(crate) enum Purpose {
     Supersede(AppId, Box<JobKey>),
     /// A checkpoint or log text on its way to a hub.
     AttemptReport(JobId),
-    Hub(HubPurpose),
+    Hub(Erased),
     Segment(AppId),
     /// An item of output for a caller without streams.
     StreamPart(RunId),
@@ -73,7 +75,7 @@ pub(crate) enum Purpose {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Timer {
+pub enum Timer {
     Retention,
     Uptime,
     StoreRetry,
@@ -98,7 +100,7 @@ pub(crate) enum Timer {
     Shutdown,
     AttemptReport(JobId),
     HubSilent(AppId),
-    Hub(HubTimer),
+    Hub(Erased),
     StreamStop(StreamOwner),
     StreamMemory,
     StreamDrain(RunId),
@@ -110,51 +112,24 @@ pub(crate) enum Timer {
     Holder(AppId),
 }
 
-#[derive(Debug, Clone)]
-pub(crate) enum HubPurpose {
-    Attempt(JobId),
-
-    Signal(JobId),
-    /// With whether the attempts are to be listed.
-    Lease(AppId, bool),
-    /// The delivery of a retained failure.
-    Reported(JobId),
-    /// The end of a superseded attempt at a plain worker: the worker, the job name and the attempt key.
-    Stop(Box<(AppId, Text, Text)>),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HubTimer {
-    Tick,
-    Uptime,
-    /// A delay, an attempt timeout or a retention period ends, or a date may have come.
-    Deadline,
-    Worker(AppId),
-    Positions(Text),
-    Control(JobId),
-    WriteRetry,
-    ReadRetry,
-    Absence,
-}
-
 /// The deadline of one timer, held by its owner.
 #[derive(Debug, Default)]
-pub(crate) struct Alarm(Option<Instant>);
+pub struct Alarm(Option<Instant>);
 
 impl Alarm {
-    pub(crate) const fn is_set(&self) -> bool {
+    pub const fn is_set(&self) -> bool {
         self.0.is_some()
     }
 
-    pub(crate) const fn deadline(&self) -> Option<Instant> {
+    pub const fn deadline(&self) -> Option<Instant> {
         self.0
     }
 }
 
 #[derive(Debug)]
-pub(crate) struct Io {
-    pub(crate) node: Node,
-    pub(crate) now: Instant,
+pub struct Io {
+    pub node: Node,
+    pub now: Instant,
     effects: VecDeque<Effect>,
     timers: BTreeSet<(Instant, Timer)>,
     purposes: HashMap<Token, Purpose>,
@@ -181,16 +156,16 @@ impl Io {
         }
     }
 
-    pub(crate) const fn next_id(&mut self) -> u64 {
+    pub const fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
 
-    pub(crate) fn after(&self, delay: Duration) -> Instant {
+    pub fn after(&self, delay: Duration) -> Instant {
         after(self.now, delay)
     }
 
-    pub(crate) fn emit(&mut self, effect: Effect) {
+    pub fn emit(&mut self, effect: Effect) {
         self.effects.push_back(effect);
     }
 
@@ -200,13 +175,13 @@ impl Io {
     }
 
     /// Settles a token of the driver.
-    pub(crate) fn settle(&mut self, token: Token, result: Result<(), Undelivered>) {
+    pub fn settle(&mut self, token: Token, result: Result<(), Undelivered>) {
         let settlement = result.map_or_else(Settlement::Undelivered, |()| Settlement::Delivered);
         self.emit(Effect::Node(Event::Settled { token, settlement }));
     }
 
     /// Moves or clears a timer.
-    pub(crate) fn set(&mut self, alarm: &mut Alarm, timer: Timer, at: Option<Instant>) {
+    pub fn set(&mut self, alarm: &mut Alarm, timer: Timer, at: Option<Instant>) {
         if let Some(before) = std::mem::replace(&mut alarm.0, at) {
             self.timers.remove(&(before, timer.clone()));
         }
@@ -214,7 +189,7 @@ impl Io {
     }
 
     /// Starts a short timer that is never cancelled.
-    pub(crate) fn wake_after(&mut self, delay: Duration, timer: Timer) {
+    pub fn wake_after(&mut self, delay: Duration, timer: Timer) {
         self.timers.insert((self.after(delay), timer));
     }
 
@@ -242,7 +217,7 @@ impl Io {
         token
     }
 
-    pub(crate) fn purpose(&self, token: Token) -> Option<&Purpose> {
+    pub fn purpose(&self, token: Token) -> Option<&Purpose> {
         self.purposes.get(&token)
     }
 
@@ -258,7 +233,7 @@ impl Io {
     }
 
     /// Sends a message whose token settles only if the node accepts it.
-    pub(crate) fn send<T>(
+    pub fn send<T>(
         &mut self,
         purpose: Purpose,
         send: impl FnOnce(&mut Node, Instant, Token) -> Result<T, Refused>,
@@ -281,7 +256,7 @@ impl Io {
     }
 
     /// Calls a reserved ability.
-    pub(crate) fn call(
+    pub fn call(
         &mut self,
         purpose: Purpose,
         to: &AppId,
@@ -337,11 +312,7 @@ impl Io {
         }
     }
 
-    pub(crate) fn heartbeat(
-        &mut self,
-        purpose: Purpose,
-        app: &AppId,
-    ) -> Result<Outstanding, Refused> {
+    pub fn heartbeat(&mut self, purpose: Purpose, app: &AppId) -> Result<Outstanding, Refused> {
         let payload = wire::encode(&wire::Heartbeat {
             from: self.node.app_id(),
         });
@@ -354,7 +325,7 @@ impl Io {
         )
     }
 
-    pub(crate) fn respond(&mut self, request: &RunningId, answer: Answer) {
+    pub fn respond(&mut self, request: &RunningId, answer: Answer) {
         self.respond_awaited(request, answer, None);
     }
 
@@ -371,19 +342,19 @@ impl Io {
     }
 
     /// Returns whether an app must not read the text of an internal error.
-    pub(crate) fn is_outsider(&self, app: &AppId) -> bool {
+    pub fn is_outsider(&self, app: &AppId) -> bool {
         match self.node.user_of(app) {
             Some(user) => self.node.is_outsider(user),
             None => app != self.node.app_id(),
         }
     }
 
-    pub(crate) fn is_online(&self, app: &AppId) -> bool {
+    pub fn is_online(&self, app: &AppId) -> bool {
         self.node.link_state(app) == Some(LinkState::Online) || self.is_local(app)
     }
 
     /// Returns whether an app is native; `false` if it is foreign or not known yet.
-    pub(crate) fn is_native(&self, app: &AppId) -> bool {
+    pub fn is_native(&self, app: &AppId) -> bool {
         self.node.native_of(app).is_some() || self.is_local(app)
     }
 
@@ -393,10 +364,10 @@ impl Io {
 }
 
 /// A message that the node has accepted and not yet settled.
-pub(crate) type Outstanding = (MessageId, Token);
+pub type Outstanding = (MessageId, Token);
 
 /// Returns the payload of a successful response.
-pub(crate) fn result_of(settlement: &Settlement) -> Option<&Payload> {
+pub fn result_of(settlement: &Settlement) -> Option<&Payload> {
     let Settlement::Answered(answered) = settlement else {
         return None;
     };
@@ -408,7 +379,7 @@ pub(crate) fn result_of(settlement: &Settlement) -> Option<&Payload> {
 }
 
 /// Returns `first` doubled once for each earlier failure, up to `longest`.
-pub(crate) fn backoff(failures: &mut u32, (first, longest): (Duration, Duration)) -> Duration {
+pub fn backoff(failures: &mut u32, (first, longest): (Duration, Duration)) -> Duration {
     let delay = first.saturating_mul(2_u32.saturating_pow(*failures));
     *failures = failures.saturating_add(1);
     delay.min(longest)

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
+mod batch;
 mod calling;
 mod config;
 #[doc(hidden)]
@@ -9,21 +10,30 @@ mod decision;
 mod directory;
 mod effect;
 mod endpoint;
-mod failure;
+#[doc(hidden)]
+pub mod failure;
 #[cfg(feature = "http")]
 #[doc(hidden)]
 pub mod http;
-mod hub;
-mod ids;
-mod io;
-mod membership;
-mod owner;
+#[doc(hidden)]
+pub mod hub;
+#[doc(hidden)]
+pub mod ids;
+#[doc(hidden)]
+#[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees them")]
+pub mod io;
+#[doc(hidden)]
+pub mod membership;
+#[doc(hidden)]
+#[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees them")]
+pub mod owner;
 mod stream;
-#[cfg(test)]
-mod table;
 pub mod wire;
 mod worker;
 
+pub use batch::{
+    BatchInfo, BulkAction, ConfirmError, JobResult, JobSelection, ResultPage, SubmitReport, Upload,
+};
 #[doc(hidden)]
 pub use calling::holder::HoldError;
 pub use calling::submission::{Made, Placement, Submission};
@@ -31,7 +41,9 @@ pub use calling::submission::{Made, Placement, Submission};
 pub use calling::watcher::Watcher;
 pub use config::Config;
 #[doc(hidden)]
-pub use directory::{Directory, MemberCursor};
+pub use decision::is_transient;
+#[doc(hidden)]
+pub use directory::{Directory, MemberCursor, return_time};
 pub use directory::{Member, MemberChange};
 pub use effect::mailbox::Interrupted;
 #[doc(hidden)]
@@ -39,14 +51,6 @@ pub use effect::mailbox::Mailbox;
 pub use effect::{Change, Effect, Outcome, Part, Start};
 pub use endpoint::Endpoint;
 pub use failure::{Failure, FailureClass};
-#[doc(hidden)]
-pub use hub::HubPage;
-pub use hub::batch::{
-    BatchInfo, BulkAction, ConfirmError, JobResult, JobSelection, ResultPage, SubmitReport, Upload,
-};
-pub use hub::rate::{Rate, RateError};
-pub use hub::recurrence::{HubSchedule, Recurrence, ScheduleError};
-pub use hub::{HubConfig, HubConfigError, HubIndex, HubJob, HubStoreError, StoreFormat};
 pub use ids::{CallId, HandlerId, RunId};
 #[doc(hidden)]
 pub use ids::{HoldId, StreamOwner, is_key};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-pub(crate) trait Membership<K> {
+pub trait Membership<K> {
     /// Inserts or removes the key.
     fn set(&mut self, key: K, is_member: bool);
 }

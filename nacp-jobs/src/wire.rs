@@ -1,10 +1,15 @@
 //! The reserved requests of the job protocol (specification, sections 15 and 16).
 
+#[doc(hidden)]
+#[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees them")]
 mod batch;
 pub(crate) mod history;
+#[doc(hidden)]
 mod hub;
-pub(crate) mod options;
-pub(crate) mod status;
+#[doc(hidden)]
+pub mod options;
+#[doc(hidden)]
+pub mod status;
 
 use std::num::NonZeroU16;
 use std::ops::Not;
@@ -13,13 +18,15 @@ use nacp_link::Seen;
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use batch::{
+#[doc(hidden)]
+pub use batch::{
     Action, Add, Added, AddedKey, Batches, Counted, MAX_ADDED, MAX_COUNTED, Pause, ScheduleAction,
     ScheduleControl, Select, Selected, Submit,
 };
 pub use batch::{batches, pause, pause_schedule, start_schedule};
 use history::{JobQuery, JobStage};
-pub(crate) use hub::{
+#[doc(hidden)]
+pub use hub::{
     Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED, Shared, derive_id,
 };
 pub use hub::{Selection, derived_key, enqueue};
@@ -57,9 +64,12 @@ pub const BATCHES: &str = "NApp.batches";
 pub const PAUSE: &str = "NApp.pause";
 /// Controls one of a hub's schedules. The argument is made by [`start_schedule`] or [`pause_schedule`].
 pub const SCHEDULE: &str = "NApp.schedule";
-pub(crate) const SUBMIT: &str = "NApp.submit";
-pub(crate) const ATTEMPT: &str = "NApp.attempt";
-pub(crate) const LEASE: &str = "NApp.lease";
+#[doc(hidden)]
+pub const SUBMIT: &str = "NApp.submit";
+#[doc(hidden)]
+pub const ATTEMPT: &str = "NApp.attempt";
+#[doc(hidden)]
+pub const LEASE: &str = "NApp.lease";
 pub(crate) const REPORT: &str = "NApp.report";
 pub(crate) const RESUBMIT: &str = "NApp.resubmit";
 pub(crate) const LOCATE: &str = "NApp.locate";
@@ -91,15 +101,18 @@ pub const fn history(query: &JobQuery) -> &'static str {
 }
 
 /// The most keys in one [`Locate`].
-pub(crate) const MAX_LOCATE: usize = 256;
+#[doc(hidden)]
+pub const MAX_LOCATE: usize = 256;
 
 /// Encodes one of this crate's own types, which cannot fail.
-pub(crate) fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
+#[doc(hidden)]
+pub fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
     Payload::new(value).unwrap_or_default()
 }
 
 /// Copies a payload, so that holding it neither pins a receive buffer nor stays charged to its sender.
-pub(crate) fn detached(payload: &Payload) -> Payload {
+#[doc(hidden)]
+pub fn detached(payload: &Payload) -> Payload {
     Payload::from_received(payload.as_cbor().to_vec()).unwrap_or_else(|_| payload.clone())
 }
 
@@ -112,34 +125,36 @@ pub(crate) struct Heartbeat<'a> {
 /// The payload of `NApp.state`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Status {
-    pub(crate) is_accepted: bool,
+#[doc(hidden)]
+pub struct Status {
+    pub is_accepted: bool,
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) is_stored: bool,
+    pub is_stored: bool,
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) is_aborted: bool,
+    pub is_aborted: bool,
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) is_paused: bool,
+    pub is_paused: bool,
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) is_read_only: bool,
+    pub is_read_only: bool,
     /// Whether the job waits for a slot, and would be given back on request.
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) is_movable: bool,
+    pub is_movable: bool,
     /// Whether the caller should abort the job once nobody waits for it.
     #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) is_cancellable: bool,
+    pub is_cancellable: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) place: Option<u64>,
+    pub place: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) next_part: Option<u64>,
+    pub next_part: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) is_created: Option<bool>,
+    pub is_created: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) probe_ms: Option<NonZeroU16>,
+    pub probe_ms: Option<NonZeroU16>,
 }
 
 impl Status {
-    pub(crate) const fn state(&self) -> JobState {
+    #[doc(hidden)]
+    pub const fn state(&self) -> JobState {
         match self.place {
             _ if self.is_paused => JobState::Paused,
             Some(place) => JobState::Waits { place },
@@ -151,7 +166,9 @@ impl Status {
 /// What a resubmission may do besides joining.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Mode {
+#[doc(hidden)]
+#[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees it")]
+pub enum Mode {
     Join,
     Reattach,
     Retry,
@@ -173,31 +190,35 @@ pub(crate) struct Resubmit {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Locate {
-    pub(crate) name: Text,
-    pub(crate) keys: Vec<Text>,
+#[doc(hidden)]
+pub struct Locate {
+    pub name: Text,
+    pub keys: Vec<Text>,
     /// Asks for the free slots: at once if it is 0, and otherwise when one has been free for so long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) slot_free_ms: Option<u32>,
+    pub slot_free_ms: Option<u32>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Located {
-    pub(crate) is_accepting: bool,
-    pub(crate) jobs: Vec<Holding>,
+#[doc(hidden)]
+pub struct Located {
+    pub is_accepting: bool,
+    pub jobs: Vec<Holding>,
     /// How many of a hub's successes among them have lost their results.
     #[serde(default, skip_serializing_if = "crate::owner::record::is_default")]
-    pub(crate) evicted: usize,
+    pub evicted: usize,
     /// How many jobs would start at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) free: Option<usize>,
+    pub free: Option<usize>,
 }
 
 /// What a worker has under a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Holding {
+#[doc(hidden)]
+#[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees it")]
+pub enum Holding {
     Unknown,
     Active,
     Succeeded,
@@ -215,12 +236,14 @@ pub(crate) struct Supersede {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Control {
-    pub(crate) job: MessageId,
+    #[doc(hidden)]
+    pub job: MessageId,
     pub(crate) kind: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     payload: Option<Payload>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) key: Option<Text>,
+    #[doc(hidden)]
+    pub key: Option<Text>,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) reports_end: bool,
 }

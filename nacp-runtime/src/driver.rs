@@ -17,6 +17,7 @@ mod effects;
 mod emit;
 pub(crate) mod fabric;
 mod flush;
+#[cfg(feature = "hub")]
 mod hub;
 pub(crate) mod options;
 mod redial;

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_jobs::{HubConfig, HubIndex, HubPage, HubStoreError, ScheduleError, StoreFormat};
+use nacp_hub::{HubConfig, HubIndex, HubPage, HubStoreError, ScheduleError, StoreFormat};
 use nacp_proto::{AppId, Entry};
 use nacp_store::{HubStorage, StorageError};
 use tokio::task::spawn_blocking;

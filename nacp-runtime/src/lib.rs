@@ -16,6 +16,7 @@ mod executor;
 mod handler;
 #[cfg(feature = "http")]
 mod http;
+#[cfg(feature = "hub")]
 mod hub;
 mod machine;
 mod monitor;
@@ -66,6 +67,7 @@ pub use handler::registration::Registration;
 #[cfg(feature = "http")]
 #[doc(hidden)]
 pub use http::Visit;
+#[cfg(feature = "hub")]
 pub use hub::Hub;
 #[doc(hidden)]
 pub use machine::system_memory;

@@ -3,12 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::store::Store;
-use super::{Builder, StartError};
-use crate::hub::{HubConfig, StoreFormat};
-use crate::store::{HubStorage, JobStorage};
+use super::Builder;
+use crate::store::JobStorage;
 
-/// # Jobs and hubs
+/// # Jobs
 impl Builder {
     /// Makes keyed jobs durable, for example in a `JobStore` (feature `store`).
     ///
@@ -16,44 +14,9 @@ impl Builder {
     /// rejoin them. A job is [quarantined](crate::jobs::JobInfo::quarantined) if it cannot be decoded, or if it has crashed the
     /// process five times without a new checkpoint. Failed writes are retried; see [`NApp::health`](crate::NApp::health).
     pub fn jobs(mut self, storage: impl JobStorage) -> Self {
-        self.storage = Some(Store::of_worker(Arc::new(storage)));
+        self.options.storage = Some(Arc::new(storage));
+        self.restore = Some(nacp_runtime::Driver::restore);
         self
-    }
-
-    /// Makes the app a hub: a durable job queue whose workers need no store.
-    ///
-    /// Callers [`run`](crate::NApp::run) jobs on it as on any app. It assigns them to the apps that declare the job and connect to
-    /// it or to its gateway. When a worker is lost, another resumes from the last [checkpoint](crate::JobContext::checkpoint).
-    /// Beyond loopback, [`Allowed::offer`](crate::auth::Allowed::offer) must name the workers.
-    ///
-    /// This app can be a caller too: it addresses the hub's jobs to its own id, and needs no permission.
-    ///
-    /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. Such a storage
-    /// refuses a hub with another name than its first, unless that is [renamed](HubConfig::renamed_from). See also [`NApp::fenced`](crate::NApp::fenced).
-    ///
-    /// For a deploy, stop a hub with [`terminate_now`](crate::NApp::terminate_now): it loses nothing that was confirmed, and
-    /// callers' new requests wait for the next hub. After an unregister they fail until the caller has reconnected.
-    #[doc(alias("queue", "broker"))]
-    pub fn hub(mut self, storage: impl HubStorage, config: HubConfig) -> Self {
-        let hub = nacp_runtime::Hub::new(storage, config);
-        (self.hub_jobs, self.schedule_check) = (hub.entries().collect(), hub.check());
-        self.hub = Some(Store::of_hub(hub));
-        self
-    }
-
-    /// Checks that the [`hub`](Self::hub)'s storage would accept it, without starting it or disturbing an active hub. It reads all
-    /// that a start would, from any storage that can be [peeked at](HubStorage::peek_page). Returns the store's format, or `None` if
-    /// it is empty. Cancel safe.
-    ///
-    /// # Errors
-    ///
-    /// [`StartError::Jobs`] if the storage cannot be read or belongs to another hub. Also fails if the app's name is invalid.
-    pub async fn inspect_hub_store(self) -> Result<Option<StoreFormat>, StartError> {
-        let (config, Some(hub)) = (self.config?, self.hub) else {
-            return Ok(None);
-        };
-        let inspected = hub.inner.inspect_store(config.app_id()).await;
-        inspected.map_err(StartError::Jobs)
     }
 
     /// Sets how long the outcome of a keyed job is retained, and so how long a key that has succeeded cannot run again. Default 24 hours.

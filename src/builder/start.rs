@@ -6,16 +6,14 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node};
-use nacp_proto::{AppId, AppIdError, PayloadError};
+use nacp_proto::{AppId, AppIdError, Entry, PayloadError};
 use nacp_runtime::{Driver, ReservedId, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use thiserror::Error;
 
 use super::Builder;
-use super::store::load;
 use crate::NApp;
 use crate::connection::{Listener, Transport, TransportError};
-use crate::hub::ScheduleError;
 use crate::serving::{DuplicateHandler, InvalidHandlers, MisplacedOption};
 use crate::store::StorageError;
 
@@ -67,8 +65,9 @@ pub enum StartError {
     #[error("cannot load the stored jobs: {0}")]
     Jobs(StorageError),
     /// A schedule of the hub is invalid.
+    #[cfg(feature = "hub")]
     #[error(transparent)]
-    Schedule(#[from] ScheduleError),
+    Schedule(#[from] crate::hub::ScheduleError),
     /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
@@ -109,12 +108,17 @@ impl Builder {
 
     async fn start_node(self) -> Result<NApp, StartError> {
         cooperate().await;
-        let mut decl = self.handlers.decl();
-        decl.events.extend_from_slice(&self.hub_jobs);
-        let handlers = self.handlers.checked(&self.hub_jobs)?;
+        let (mut decl, hub_jobs) = (self.handlers.decl(), self.hub_jobs());
+        decl.events.extend_from_slice(&hub_jobs);
+        let handlers = self.handlers.checked(&hub_jobs)?;
         let config = self.config?;
-        self.schedule_check?;
+        #[cfg(feature = "hub")]
+        self.options
+            .hub
+            .as_ref()
+            .map_or(Ok(()), nacp_runtime::Hub::check)?;
         // A generated id may differ at each start, so a hub's store belongs to the prefix.
+        #[cfg(feature = "hub")]
         let owner = config.app_id().clone();
         let (config, name) = reserve_name(config.decl(decl), self.names.as_deref())?;
         let mut options = self.options;
@@ -122,8 +126,15 @@ impl Builder {
 
         let seed = random_seed()?;
         let node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
-        let loaded = load(self.storage.as_ref(), self.hub.as_ref(), &owner).await;
-        let loaded = loaded.map_err(StartError::Jobs)?;
+        let stored = match &options.storage {
+            Some(storage) => storage.load().await.map_err(StartError::Jobs)?,
+            None => Vec::new(),
+        };
+        #[cfg(feature = "hub")]
+        let index = match &options.hub {
+            Some(hub) => Some(hub.take_over_as(&owner).await.map_err(StartError::Jobs)?),
+            None => None,
+        };
         let listeners = bind(&*options.transport, self.listens).await?;
         check_listeners(&options, &listeners)?;
         let endpoint = Endpoint::new(node, self.jobs, now(), wall_clock());
@@ -134,18 +145,28 @@ impl Builder {
             options.on_accept = Some(Box::new(move |channel| channel.behind_proxies(&trusted)));
         }
         options.set_listeners(&listeners);
-        options.storage = self.storage.map(|storage| storage.inner);
-        options.hub = self.hub.map(|hub| hub.inner);
         options.guard = Some(Box::new(name));
         let driver = Driver::start(endpoint, handlers, options);
         let napp = NApp::new(Arc::clone(&driver));
-        for resume in loaded {
-            resume(&driver);
+        if let Some(restore) = self.restore {
+            restore(&driver, stored);
+        }
+        #[cfg(feature = "hub")]
+        if let Some(index) = index {
+            driver.start_hub(index);
         }
         for listener in listeners {
             driver.accept_from(listener);
         }
         Ok(napp)
+    }
+
+    fn hub_jobs(&self) -> Vec<Entry> {
+        #[cfg(feature = "hub")]
+        if let Some(hub) = &self.options.hub {
+            return hub.entries().collect();
+        }
+        Vec::new()
     }
 }
 

@@ -135,7 +135,7 @@ impl Submitter {
 
 /// # Batches
 ///
-/// Batches at a [hub](crate::Builder::hub), with the errors and cancel safety of [`job_history`](Self::job_history).
+/// Batches at a [hub](crate::hub), with the errors and cancel safety of [`job_history`](Self::job_history).
 impl NApp {
     /// Returns a [`Submitter`] for many jobs of one name with the same options.
     #[doc(alias("enqueue_all", "map"))]

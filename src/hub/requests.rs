@@ -6,15 +6,12 @@ use nacp_runtime::cooperate_on_error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::hub::{
-    HubConfig, HubConfigError, HubSchedule, JobLog, JobPage, JobQuery, JobRecord, QueueInfo,
-    ScheduleError,
-};
+use crate::hub::{JobLog, JobPage, JobQuery, JobRecord, QueueInfo};
 use crate::{IntoAppId, NApp, Payload, Rejection, RequestError};
 
 /// # Hubs
 ///
-/// Calls to a [hub](crate::Builder::hub), which may be this app.
+/// Calls to a [hub](crate::hub), which may be this app.
 ///
 /// Each fails with a [`RequestError`], which is `NotFound` if the app is not a hub, and has the cancel safety of a
 /// [`Request`](crate::Request). A hub shows an app its own jobs and those that it has [permission](crate::Builder::rights) to see.
@@ -115,32 +112,6 @@ impl NApp {
         self.call_hub_raw(hub, wire::SCHEDULE, wire::pause_schedule(id, is_paused))
             .await
             .map(drop)
-    }
-
-    /// Replaces the job names, limits, rates, retries, timeouts and schedules of this app's own hub, until it is restarted.
-    ///
-    /// # Errors
-    ///
-    /// Fails, and changes nothing, if any of them is invalid, or `lease` or `keep_results` differs.
-    #[doc(alias = "reload")]
-    pub fn reconfigure_hub(&self, config: HubConfig) -> Result<(), HubConfigError> {
-        self.driver().reconfigure_hub(config)
-    }
-
-    /// Replaces the [schedules](crate::hub::HubConfig::schedules) of this app's own hub, until it is restarted. Those whose id and
-    /// recurrence are unchanged continue as they were.
-    ///
-    /// # Errors
-    ///
-    /// Fails, and changes nothing, if a schedule is invalid or this app is not a hub.
-    pub fn set_schedules(&self, schedules: Vec<HubSchedule>) -> Result<(), ScheduleError> {
-        self.driver().set_schedules(schedules)
-    }
-
-    /// Waits until a standby has taken over this hub's store or the store has gone back in time, and this app has
-    /// terminated. Start a new hub then. It never completes otherwise. Cancel safe.
-    pub async fn fenced(&self) {
-        self.driver().fenced().await;
     }
 
     pub(crate) async fn call_hub<T: DeserializeOwned>(

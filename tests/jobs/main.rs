@@ -1,7 +1,7 @@
 //! The job invariants (`docs/protocol-jobs.md`, section 15.7), checked through the public API.
 //!
 //! Damage to the store's file, its permissions and its upgrade are tested in `nacp-store`. The cost of queueing is measured
-//! in `nacp-jobs`.
+//! in `nacp-hub`.
 
 #[macro_use]
 mod cluster;

@@ -25,10 +25,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("nacp-store", &[]),
     ("nacp-jobs", &["nacp-link", "nacp-proto"]),
+    ("nacp-hub", &["nacp-jobs", "nacp-link", "nacp-proto"]),
     (
         "nacp-runtime",
         &[
             "nacp-bus",
+            "nacp-hub",
             "nacp-jobs",
             "nacp-link",
             "nacp-net",
@@ -41,6 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "nacp",
         &[
             "nacp-bus",
+            "nacp-hub",
             "nacp-jobs",
             "nacp-runtime",
             "nacp-link",
@@ -65,6 +68,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "nacp",
             "nacp-cli",
+            "nacp-hub",
             "nacp-jobs",
             "nacp-link",
             "nacp-proto",
@@ -102,6 +106,7 @@ const ARROWS: &[(&str, &[&str])] = &[
 /// Crates that spawn no task and arm no timer.
 const PASSIVE: &[&str] = &[
     "nacp",
+    "nacp-hub",
     "nacp-jobs",
     "nacp-bus",
     "nacp-link",

@@ -315,6 +315,7 @@ fn every_built_in_has_a_row() {
         "src",
         "nacp-proto/src",
         "nacp-link/src",
+        "nacp-hub/src",
         "nacp-jobs/src",
         "nacp-runtime/src",
     ] {

@@ -35,7 +35,7 @@ pub(super) fn init(global: &GlobalArgs, service: Option<Service>) {
         }
         // A hub prints the warnings about its schedules itself, also as a standby and with `--check`.
         0 if is_server && !global.quiet => {
-            "nacp=warn,nacp_jobs::hub::recurrence=error,nacp_jobs::hub::storage=info,nacp_store::file=info"
+            "nacp=warn,nacp_hub::recurrence=error,nacp_hub::storage=info,nacp_store::file=info"
         }
         0 => return,
         1 => "nacp=debug",

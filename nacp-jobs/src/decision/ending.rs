@@ -183,7 +183,7 @@ impl Cause {
 /// Returns whether a message has failed only because of its route or its app's absence, so that a later one may arrive.
 ///
 /// It is for what needs no decision: a signal, a report, or a request that the node has refused and that is still where it waited.
-pub(crate) const fn is_transient(reason: Undelivered) -> bool {
+pub const fn is_transient(reason: Undelivered) -> bool {
     matches!(
         Cause::of_loss(reason),
         Cause::Absent | Cause::SessionLost | Cause::Evicted

@@ -26,7 +26,8 @@ pub struct Mailbox(VecDeque<(Signal, Option<Charge>)>);
 
 impl Mailbox {
     /// Bytes charged for a signal, beside its payload.
-    pub(crate) const COST: u64 = size_of::<(Signal, Charge)>() as u64;
+    #[doc(hidden)]
+    pub const COST: u64 = size_of::<(Signal, Charge)>() as u64;
 
     /// Appends a signal. Of consecutive unread pauses and resumes, only the first and the last are kept.
     pub fn push(&mut self, signal: Signal, charge: Option<Charge>) {
@@ -38,11 +39,13 @@ impl Mailbox {
         self.0.push_back((signal, charge));
     }
 
-    pub(crate) fn front(&self) -> Option<&Signal> {
+    #[doc(hidden)]
+    pub fn front(&self) -> Option<&Signal> {
         self.0.front().map(|(signal, _)| signal)
     }
 
-    pub(crate) fn retain_input(&mut self) {
+    #[doc(hidden)]
+    pub fn retain_input(&mut self) {
         self.0
             .retain(|(signal, _)| matches!(signal, Signal::Normal(_)));
     }

@@ -1,5 +1,6 @@
-//! The endpoint's methods for a hub.
+//! What the endpoint passes to its hub, and what it answers without one.
 
+use std::any::Any;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Requested, Token};
@@ -7,69 +8,47 @@ use nacp_proto::{AppId, Headers, Payload};
 
 use super::Endpoint;
 use crate::failure;
-use crate::hub::recurrence::{HubSchedule, ScheduleError};
-use crate::hub::{Hub, HubConfig, HubConfigError, HubIndex, HubInputs};
+use crate::hub::HubInputs;
 use crate::io::Io;
 use crate::owner::access;
 use crate::owner::controls::Operator;
 use crate::owner::keyed::Keyed;
-use crate::wire::history::QueueInfo;
 use crate::wire::status::JobInfo;
 use crate::wire::{self, Control};
 use crate::worker::Deletion;
 
 /// The hub.
 impl Endpoint {
-    /// Makes this app a hub, with the jobs of a store that no other hub can write to. Call it once, before the first
-    /// connection. `unix` is the wall clock at `now`. It does not change the declaration. Invalid schedules are logged and none
-    /// runs, so [check](HubConfig::check_schedules) them first.
-    pub fn start_hub(&mut self, now: Instant, unix: Duration, config: HubConfig, index: HubIndex) {
+    /// Makes this app a hub. `create` may already send, and set timers.
+    #[doc(hidden)]
+    pub fn set_hub(&mut self, now: Instant, create: impl FnOnce(&mut Io) -> Box<dyn HubInputs>) {
         self.track_members(now);
-        config.schedules.iter().for_each(HubSchedule::log_warnings);
-        self.hub = Some(Box::new(Hub::new(&mut self.io, unix, config, index)));
+        self.hub = Some(create(&mut self.io));
     }
 
-    /// Replaces the hub's schedules. Those whose id and recurrence are unchanged continue as they were.
-    ///
-    /// # Errors
-    ///
-    /// Fails, and changes nothing, if a schedule is invalid or this app is not a hub.
-    pub fn set_schedules(
-        &mut self,
-        now: Instant,
-        schedules: Vec<HubSchedule>,
-    ) -> Result<(), ScheduleError> {
-        self.touch(now);
-        schedules.iter().for_each(HubSchedule::log_warnings);
-        match &mut self.hub {
-            Some(hub) => hub.set_schedules(&self.io, schedules),
-            None => HubConfig::default().check_schedules(&schedules),
-        }
+    #[doc(hidden)]
+    pub fn hub<H: HubInputs>(&self) -> Option<&H> {
+        (self.hub.as_deref()? as &dyn Any).downcast_ref()
     }
 
-    /// Replaces the options of a running hub. It does not change the declaration.
-    ///
-    /// # Errors
-    ///
-    /// Fails, and changes nothing, if the hub cannot take all of them.
-    pub fn reconfigure_hub(
-        &mut self,
-        now: Instant,
-        config: HubConfig,
-    ) -> Result<(), HubConfigError> {
-        self.touch(now);
-        let hub = self.hub.as_mut().ok_or(HubConfigError::NotRunning)?;
-        if let Some(job) = config
-            .jobs
-            .iter()
-            .find(|job| self.worker.has_handler(&job.name))
-        {
-            return Err(HubConfigError::DuplicateName(job.name.clone()));
-        }
-        config.schedules.iter().for_each(HubSchedule::log_warnings);
-        hub.reconfigure(&mut self.io, config)?;
+    /// Returns the hub, for an input. Without `now`, that must have no effects.
+    #[doc(hidden)]
+    pub fn hub_mut<H: HubInputs>(&mut self, now: Option<Instant>) -> Option<(&mut H, &mut Io)> {
+        now.into_iter().for_each(|now| self.touch(now));
+        let hub = (self.hub.as_deref_mut()? as &mut dyn Any).downcast_mut()?;
+        Some((hub, &mut self.io))
+    }
+
+    /// Returns whether this app's worker takes jobs of this name.
+    #[doc(hidden)]
+    pub fn has_handler(&self, name: &str) -> bool {
+        self.worker.has_handler(name)
+    }
+
+    /// Has the hub and the dispatcher look at every worker again.
+    #[doc(hidden)]
+    pub fn revisit_members(&mut self) {
         self.directory.revisit();
-        Ok(())
     }
 
     /// Reports the wall clock that a hub takes its dates from. It has no effects, so it can precede every input.
@@ -77,25 +56,6 @@ impl Endpoint {
         if let Some(hub) = &mut self.hub {
             hub.set_wall_clock(now, unix);
         }
-    }
-
-    /// Reports the result of the outstanding [`Effect::HubWrite`](crate::Effect::HubWrite). A failed write may have been
-    /// committed. If the store has fenced this hub, also call [`Node::terminate_now`](nacp_link::Node::terminate_now).
-    pub fn handle_hub_written(&mut self, now: Instant, result: Result<(), &str>) {
-        self.touch(now);
-        self.with_hub(|hub, io| hub.handle_written(io, result));
-    }
-
-    /// Reports the values of the outstanding [`Effect::HubRead`](crate::Effect::HubRead), in the order of its keys.
-    pub fn handle_hub_read(&mut self, now: Instant, result: Result<Vec<Option<Vec<u8>>>, String>) {
-        self.touch(now);
-        self.with_hub(|hub, io| hub.handle_read(io, result));
-    }
-
-    /// Reports whether the hub's store is available, so that [`health`](Self::health) shows an outage while the hub is idle.
-    /// It has no effects.
-    pub fn handle_hub_checked(&mut self, result: Result<(), &str>) {
-        self.with_hub(|hub, _| hub.handle_checked(result));
     }
 
     /// Calls one of this hub's own abilities, such as [`HISTORY`](crate::wire::HISTORY).
@@ -109,14 +69,6 @@ impl Endpoint {
             (argument, None),
             Operator::Local(token),
         );
-    }
-
-    /// Returns the hub's queues, or none if this app is not a hub.
-    pub fn queues(&self, now: Instant) -> Vec<QueueInfo> {
-        self.hub
-            .as_ref()
-            .map(|hub| hub.queues(now))
-            .unwrap_or_default()
     }
 
     pub(super) fn with_hub(&mut self, input: impl FnOnce(&mut dyn HubInputs, &mut Io)) {

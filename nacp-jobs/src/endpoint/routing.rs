@@ -10,7 +10,7 @@ use crate::decision::Evidence;
 use crate::directory;
 use crate::effect::Effect;
 use crate::ids::CallId;
-use crate::io::{HubTimer, Io, Purpose, Timer, consumed};
+use crate::io::{Io, Purpose, Timer, consumed};
 use crate::worker::Worker;
 
 /// A timer that is so late means that the process was suspended.
@@ -132,13 +132,13 @@ impl Endpoint {
             Timer::Readers(app) => self.handle_room(&app),
             Timer::Absence => {
                 self.with_worker(Worker::end_absences);
-                self.fire(Timer::Hub(HubTimer::Absence));
+                self.with_hub(|hub, io| hub.end_absences(io));
             }
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
             Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),
             Timer::Hub(timer) => {
                 if let Some(hub) = &mut self.hub {
-                    hub.fire(io, &self.directory, timer);
+                    hub.fire(io, &self.directory, &timer);
                 }
             }
             Timer::Control(job) => self.worker.complete_controls(io, job),
@@ -343,7 +343,7 @@ impl Endpoint {
                 self.worker.handle_report_settled(io, job, &settlement)
             }
             Some(Purpose::Hub(purpose)) => {
-                self.with_hub(|hub, io| hub.handle_settled(io, purpose, settlement, was_sent))
+                self.with_hub(|hub, io| hub.handle_settled(io, &purpose, settlement, was_sent))
             }
             Some(Purpose::Call(call)) => {
                 let evidence = if !was_sent {

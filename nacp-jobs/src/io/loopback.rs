@@ -48,12 +48,7 @@ impl Loopback {
 
 impl Io {
     /// Opens the loopback, or replaces its names and its capacity.
-    pub(crate) fn open_loopback(
-        &mut self,
-        names: BTreeSet<Text>,
-        name_of: NameOf,
-        capacity: usize,
-    ) {
+    pub fn open_loopback(&mut self, names: BTreeSet<Text>, name_of: NameOf, capacity: usize) {
         let kept = self.loopback.take().map(|old| (old.open, old.events));
         let (open, events) = kept.unwrap_or_default();
         self.loopback = Some(Box::new(Loopback {
@@ -67,7 +62,7 @@ impl Io {
     }
 
     /// Refuses further requests and signals. Those that are open can still be answered.
-    pub(crate) fn close_loopback(&mut self) {
+    pub fn close_loopback(&mut self) {
         if let Some(loopback) = &mut self.loopback {
             loopback.is_closed = true;
         }
@@ -145,7 +140,7 @@ impl Io {
     }
 
     /// Stops waiting for a message, and withdraws it if it has not been transmitted.
-    pub(crate) fn abandon(&mut self, to: &AppId, (id, token): &super::Outstanding) {
+    pub fn abandon(&mut self, to: &AppId, (id, token): &super::Outstanding) {
         self.take(*token);
         let is_local = self.is_local(to);
         match self.loopback.as_mut().filter(|_| is_local) {
@@ -179,7 +174,7 @@ impl Io {
     }
 
     /// As [`Node::progress`](nacp_link::Node::progress), which fails only if the request has been cancelled.
-    pub(crate) fn progress(&mut self, running: &RunningId, update: &Payload) {
+    pub fn progress(&mut self, running: &RunningId, update: &Payload) {
         let Some((request, loopback)) = running.as_local().zip(self.loopback.as_mut()) else {
             let _ = self.node.progress(self.now, running, update);
             return;

@@ -10,22 +10,22 @@ use crate::io::Io;
 
 /// What the permissions need to know of a job.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Subject<'a> {
-    pub(crate) name: &'a str,
-    pub(crate) key: Option<&'a str>,
-    pub(crate) scope: Option<&'a Text>,
+pub struct Subject<'a> {
+    pub name: &'a str,
+    pub key: Option<&'a str>,
+    pub scope: Option<&'a Text>,
     /// The app that has started it.
-    pub(crate) from: &'a AppId,
+    pub from: &'a AppId,
 }
 
 /// Returns the key under which this app starts a job.
-pub(crate) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
+pub fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
     let scope = Some(scope::of(io, app));
     JobKey { name, key, scope }
 }
 
 /// Returns what else an app's key means if it names no job.
-pub(crate) fn earlier_keys<'a>(
+pub fn earlier_keys<'a>(
     io: &Io,
     app: &AppId,
     key: &'a JobKey,
@@ -37,12 +37,12 @@ pub(crate) fn earlier_keys<'a>(
 }
 
 /// Returns whose `max_jobs_per_caller` a job counts against.
-pub(crate) fn payer(scope: Option<&Text>, from: &AppId) -> AppId {
+pub fn payer(scope: Option<&Text>, from: &AppId) -> AppId {
     scope::owner(scope).unwrap_or_else(|| from.clone())
 }
 
 /// Refuses to start a job under a key that no later process could find, since repeating the key would run it again.
-pub(crate) fn check_returns(io: &Io, app: &AppId) -> Result<(), Answer> {
+pub fn check_returns(io: &Io, app: &AppId) -> Result<(), Answer> {
     if !io.node.is_transient_owner(app) {
         return Ok(());
     }
@@ -51,7 +51,7 @@ pub(crate) fn check_returns(io: &Io, app: &AppId) -> Result<(), Answer> {
     Err(Failure::new(error).answer("forbidden"))
 }
 
-pub(crate) fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
+pub fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
     let rights = io.node.config().permissions()?;
     rights.max_priority(io.node.user_of(app)?.subject(), name)
 }
@@ -67,22 +67,22 @@ fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
     }
 }
 
-pub(crate) fn may_run(io: &Io, app: &AppId, name: &str) -> bool {
+pub fn may_run(io: &Io, app: &AppId, name: &str) -> bool {
     app == io.node.app_id() || io.node.may(app, Wish::Run(name))
 }
 
-pub(crate) fn may_steer(io: &Io, app: &AppId, name: &str) -> bool {
+pub fn may_steer(io: &Io, app: &AppId, name: &str) -> bool {
     app == io.node.app_id() || io.node.may(app, Wish::Steer(name))
 }
 
 /// Returns whether an app may list every user's jobs of a name.
-pub(crate) fn may_list(io: &Io, app: &AppId, name: &str) -> bool {
+pub fn may_list(io: &Io, app: &AppId, name: &str) -> bool {
     let access = JobAccess::new(JobAction::Watch, name, None, None);
     ruling(io, app, access).unwrap_or_else(|| may_steer(io, app, name))
 }
 
 /// Decides for an app that has found a job by its key. `from` has started the job, if there is one.
-pub(crate) fn allows_by_key(
+pub fn allows_by_key(
     io: &Io,
     app: &AppId,
     action: JobAction,
@@ -102,7 +102,7 @@ pub(crate) fn allows_by_key(
 }
 
 /// Decides for an app that lists jobs, names one by its id, or signals one that it is attached to.
-pub(crate) fn allows(
+pub fn allows(
     io: &Io,
     app: &AppId,
     action: JobAction,
@@ -122,7 +122,7 @@ pub(crate) fn allows(
 }
 
 /// Returns whether a right lets an app at a job, whoever owns it.
-pub(crate) fn may_oversee(io: &Io, app: &AppId, action: JobAction, job: Subject<'_>) -> bool {
+pub fn may_oversee(io: &Io, app: &AppId, action: JobAction, job: Subject<'_>) -> bool {
     let owner = payer(job.scope, job.from);
     let access = JobAccess::new(action, job.name, job.key, Some(&owner));
     ruling(io, app, access).unwrap_or_else(|| may_steer(io, app, job.name))
@@ -162,6 +162,6 @@ pub(crate) fn may_free(io: &Io, app: &AppId, job: Subject<'_>) -> bool {
 }
 
 /// The node has already checked [`Wish::Run`].
-pub(crate) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
+pub fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
     ruling(io, app, JobAccess::new(JobAction::Start, name, None, None)) != Some(false)
 }

@@ -11,7 +11,8 @@ use crate::failure::{self, Failure};
 use crate::wire::Mode;
 
 /// What the owner has under a request's key. `J` names a job.
-pub(crate) enum Found<J> {
+#[derive(Debug)]
+pub enum Found<J> {
     Nothing {
         /// Whether the request's submission has run, and its outcome has been discarded.
         has_run: bool,
@@ -23,20 +24,21 @@ pub(crate) enum Found<J> {
 }
 
 /// A retained outcome.
-pub(crate) struct Previous {
-    pub(crate) verdict: Verdict,
-    pub(crate) digest: Option<Digest>,
-    pub(crate) is_reported: bool,
+#[derive(Debug)]
+pub struct Previous {
+    pub verdict: Verdict,
+    pub digest: Option<Digest>,
+    pub is_reported: bool,
     /// Whether middleware has refused it for its load, so that its handler has not run.
-    pub(crate) is_shed: bool,
+    pub is_shed: bool,
     /// Whether it no longer answers unmarked requests.
-    pub(crate) is_stale: bool,
+    pub is_stale: bool,
     /// Whether the request's submission has already started a job.
-    pub(crate) has_run: bool,
+    pub has_run: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Admission<J> {
+pub enum Admission<J> {
     Join(J),
     Read(J),
     /// With the outcome that the new job replaces.
@@ -44,7 +46,7 @@ pub(crate) enum Admission<J> {
 }
 
 /// Decides on a request, or returns its refusal. `allows` says whether its sender has a permission for that key.
-pub(crate) fn decide<J>(
+pub fn decide<J>(
     keyed: &Keyed,
     found: Found<J>,
     allows: impl Fn(JobAction) -> bool,
@@ -88,7 +90,7 @@ fn replaces(keyed: &Keyed, previous: &Previous) -> bool {
 }
 
 /// Refuses a job that would exceed a limit. Each is given as its option, the amount needed and the amount allowed.
-pub(crate) fn check_limits<const N: usize>(
+pub fn check_limits<const N: usize>(
     whose: &str,
     limits: [(&str, u64, u64); N],
 ) -> Result<(), Answer> {

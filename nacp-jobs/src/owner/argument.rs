@@ -12,7 +12,7 @@ use crate::wire::history::JobQuery;
 /// Bounds the decoding that any peer can cause. Only the input in an `NApp.steer` may be larger.
 const MAX_ARGUMENT: usize = 1 << 20;
 
-pub(crate) fn decode<T: DeserializeOwned>(payload: &Payload) -> Result<T, Answer> {
+pub fn decode<T: DeserializeOwned>(payload: &Payload) -> Result<T, Answer> {
     if payload.len() > MAX_ARGUMENT {
         return Err(bad_argument(&"it exceeds 1 MiB"));
     }
@@ -22,7 +22,7 @@ pub(crate) fn decode<T: DeserializeOwned>(payload: &Payload) -> Result<T, Answer
 }
 
 /// Decodes a query. It refuses a field that it would ignore, since the query would then match more jobs than its sender meant.
-pub(crate) fn query(payload: &Payload, has_pages: bool) -> Result<JobQuery, Answer> {
+pub fn query(payload: &Payload, has_pages: bool) -> Result<JobQuery, Answer> {
     let fields: BTreeMap<String, Option<IgnoredAny>> = decode(payload)?;
     for (field, value) in fields {
         let problem = match field.as_str() {
@@ -41,13 +41,13 @@ pub(crate) fn query(payload: &Payload, has_pages: bool) -> Result<JobQuery, Answ
 }
 
 /// Checks a job's argument. `NApp.attempt` adds one level of nesting, and a worker disconnects over a message with too many.
-pub(crate) fn check_depth(argument: &Payload) -> Result<(), PayloadError> {
+pub fn check_depth(argument: &Payload) -> Result<(), PayloadError> {
     let nested = Payload::array(std::slice::from_ref(argument));
     Payload::from_received(nested.into_bytes()).map(drop)
 }
 
 /// Splits an array into a decoded header, a job's argument and an optional third item.
-pub(crate) fn split<T: DeserializeOwned>(
+pub fn split<T: DeserializeOwned>(
     payload: &Payload,
 ) -> Result<(T, Payload, Option<Payload>), Answer> {
     let mut items = payload.items();

@@ -3,18 +3,18 @@
 use std::time::{Duration, Instant};
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct WallClock {
+pub struct WallClock {
     at: Instant,
     unix: Duration,
 }
 
 impl WallClock {
-    pub(crate) const fn new(at: Instant, unix: Duration) -> Self {
+    pub const fn new(at: Instant, unix: Duration) -> Self {
         Self { at, unix }
     }
 
     /// Returns an instant in microseconds since 1970.
-    pub(crate) fn micros(&self, instant: Instant) -> u64 {
+    pub fn micros(&self, instant: Instant) -> u64 {
         let unix = self
             .unix
             .saturating_add(instant.saturating_duration_since(self.at));

@@ -18,13 +18,13 @@ use crate::wire::{Control, Ended, encode};
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
-pub(crate) enum Operator {
+pub enum Operator {
     Local(Token),
     Remote(RunningId),
 }
 
 impl Operator {
-    pub(crate) fn respond(self, io: &mut Io, answer: Answer) {
+    pub fn respond(self, io: &mut Io, answer: Answer) {
         match self {
             Self::Local(token) => io.emit(Effect::Controlled { token, answer }),
             Self::Remote(request) => io.respond(&request, answer),
@@ -34,14 +34,14 @@ impl Operator {
 
 /// An operator that waits for a pause or an abort to take effect.
 #[derive(Debug)]
-pub(crate) struct PendingControl {
-    pub(crate) operator: Operator,
+pub struct PendingControl {
+    pub operator: Operator,
     is_abort: bool,
     reports_end: bool,
 }
 
 impl PendingControl {
-    pub(crate) fn new(operator: Operator, control: &Control) -> Self {
+    pub fn new(operator: Operator, control: &Control) -> Self {
         Self {
             operator,
             is_abort: control.kind == "abort",
@@ -66,29 +66,29 @@ impl PendingControl {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Controls(BTreeMap<JobId, Vec<(PendingControl, Instant)>>);
+pub struct Controls(BTreeMap<JobId, Vec<(PendingControl, Instant)>>);
 
 impl Controls {
     /// [`complete`](Self::complete) must be called when `timer` fires.
-    pub(crate) fn push(&mut self, io: &mut Io, id: JobId, control: PendingControl, timer: Timer) {
+    pub fn push(&mut self, io: &mut Io, id: JobId, control: PendingControl, timer: Timer) {
         let deadline = io.after(CONTROL_TIMEOUT);
         self.0.entry(id).or_default().push((control, deadline));
         io.wake_after(CONTROL_TIMEOUT, timer);
     }
 
-    pub(crate) fn jobs(&self) -> Vec<JobId> {
+    pub fn jobs(&self) -> Vec<JobId> {
         self.0.keys().copied().collect()
     }
 
     /// Responds to the operators of a job that has an outcome.
-    pub(crate) fn end(&mut self, io: &mut Io, id: JobId, stage: JobStage) {
+    pub fn end(&mut self, io: &mut Io, id: JobId, stage: JobStage) {
         for (control, _) in self.0.remove(&id).unwrap_or_default() {
             control.succeed(io, Some(stage));
         }
     }
 
     /// Responds to the operators whose command has taken effect or timed out. `state` returns `None` if the job is gone.
-    pub(crate) fn complete(
+    pub fn complete(
         &mut self,
         io: &mut Io,
         id: JobId,

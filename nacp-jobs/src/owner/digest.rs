@@ -19,16 +19,16 @@ const UNDEFINED: u8 = 0xf7;
 
 /// SHA-256 of the canonical form of an argument.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Digest([u8; 32]);
+pub struct Digest([u8; 32]);
 
 impl Digest {
-    pub(crate) fn of(payload: &Payload) -> Self {
+    pub fn of(payload: &Payload) -> Self {
         Self::with(payload.as_cbor(), Equality::Exact)
     }
 
     /// Returns a digest that is also the same in whichever language the argument was written. It is the [exact](Self::of) one of some
     /// such argument, so a record can hold either.
-    pub(crate) fn of_any_language(payload: &Payload) -> Self {
+    pub fn of_any_language(payload: &Payload) -> Self {
         // JavaScript sends no argument as an empty map.
         let is_nothing = matches!(payload.as_cbor(), [NULL | UNDEFINED]);
         let cbor = if is_nothing {

@@ -14,7 +14,7 @@ use crate::io::Io;
 use crate::wire::history::JobQuery;
 
 /// The most keys of one share. All shares together have twice as many.
-pub(crate) const MAX_PER_SHARE: usize = 1 << 20;
+pub const MAX_PER_SHARE: usize = 1 << 20;
 
 /// What many keys have in common.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ impl Family {
 /// A key, of which a hub may have no more than the hash.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "StoredKey", into = "StoredKey")]
-pub(crate) struct EvictedKey {
+pub struct EvictedKey {
     hash: u64,
     family: Arc<Family>,
 }
@@ -50,12 +50,12 @@ impl EvictedKey {
         (key.name.clone(), key.scope.clone(), hash_job_key(key)).into()
     }
 
-    pub(crate) fn scope(&self) -> Option<&Text> {
+    pub fn scope(&self) -> Option<&Text> {
         self.family.scope.as_ref()
     }
 
     /// Returns whether it has the name and the key of a query, if those are given, and an app may delete it with that query.
-    pub(crate) fn is_deletable(&self, io: &Io, app: &AppId, query: &JobQuery) -> bool {
+    pub fn is_deletable(&self, io: &Io, app: &AppId, query: &JobQuery) -> bool {
         let job = Subject {
             name: &self.family.name,
             key: query.key.as_deref(),
@@ -88,7 +88,7 @@ impl From<EvictedKey> for StoredKey {
 
 /// Each key has a time of expiry, on its owner's clock, and a detail `D`.
 #[derive(Debug)]
-pub(crate) struct EvictedKeys<D> {
+pub struct EvictedKeys<D> {
     families: BTreeMap<Arc<Family>, BTreeMap<u64, (u64, D)>>,
     shares: Shares<(u64, EvictedKey)>,
     max_per_share: usize,
@@ -96,7 +96,7 @@ pub(crate) struct EvictedKeys<D> {
 }
 
 impl<D> EvictedKeys<D> {
-    pub(crate) fn new(max_per_share: usize) -> Self {
+    pub fn new(max_per_share: usize) -> Self {
         Self {
             families: BTreeMap::new(),
             shares: Shares::default(),
@@ -105,30 +105,30 @@ impl<D> EvictedKeys<D> {
         }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.families.is_empty()
     }
 
     /// Returns how many keys the limits have displaced.
-    pub(crate) const fn forgotten(&self) -> u64 {
+    pub const fn forgotten(&self) -> u64 {
         self.forgotten
     }
 
-    pub(crate) fn find(&self, key: &JobKey) -> Option<&D> {
+    pub fn find(&self, key: &JobKey) -> Option<&D> {
         self.get(&(!self.is_empty()).then(|| EvictedKey::of(key))?)
     }
 
-    pub(crate) fn get(&self, key: &EvictedKey) -> Option<&D> {
+    pub fn get(&self, key: &EvictedKey) -> Option<&D> {
         Some(&self.families.get(&key.family)?.get(&key.hash)?.1)
     }
 
     /// Returns the key that expires first, and when.
-    pub(crate) fn oldest(&self) -> Option<(u64, EvictedKey)> {
+    pub fn oldest(&self) -> Option<(u64, EvictedKey)> {
         self.shares.oldest()
     }
 
     /// Returns an equal key that shares its name and scope with the others, and so takes no memory for them.
-    pub(crate) fn intern(&self, mut key: EvictedKey) -> EvictedKey {
+    pub fn intern(&self, mut key: EvictedKey) -> EvictedKey {
         if let Some((family, _)) = self.families.get_key_value(&key.family) {
             key.family = Arc::clone(family);
         }
@@ -136,12 +136,7 @@ impl<D> EvictedKeys<D> {
     }
 
     /// Adds a key, and returns the one that this displaces.
-    pub(crate) fn insert(
-        &mut self,
-        key: EvictedKey,
-        expiry: u64,
-        detail: D,
-    ) -> Option<(EvictedKey, D)> {
+    pub fn insert(&mut self, key: EvictedKey, expiry: u64, detail: D) -> Option<(EvictedKey, D)> {
         self.remove(&key);
         let key = self.intern(key);
         let family = self.families.entry(Arc::clone(&key.family));
@@ -162,7 +157,7 @@ impl<D> EvictedKeys<D> {
         Some((displaced, detail))
     }
 
-    pub(crate) fn remove(&mut self, key: &EvictedKey) -> Option<D> {
+    pub fn remove(&mut self, key: &EvictedKey) -> Option<D> {
         let keys = self.families.get_mut(&key.family)?;
         let (expiry, detail) = keys.remove(&key.hash)?;
         if keys.is_empty() {
@@ -182,7 +177,7 @@ impl<D> EvictedKeys<D> {
     }
 
     /// Returns the keys of any name and scope that have this idempotency key.
-    pub(crate) fn with_key(&self, key: &str) -> impl Iterator<Item = (EvictedKey, &D)> {
+    pub fn with_key(&self, key: &str) -> impl Iterator<Item = (EvictedKey, &D)> {
         self.families.iter().filter_map(move |(family, keys)| {
             let (hash, family) = (family.hash_of(key), Arc::clone(family));
             Some((EvictedKey { hash, family }, &keys.get(&hash)?.1))
@@ -192,10 +187,10 @@ impl<D> EvictedKeys<D> {
 
 /// Logs the evictions of outcomes. An owner at its limit evicts one for each job, so only those that double the total are logged.
 #[derive(Debug, Default)]
-pub(crate) struct Evictions(u64);
+pub struct Evictions(u64);
 
 impl Evictions {
-    pub(crate) fn note(&mut self, limit: &str, key: Option<&JobKey>) {
+    pub fn note(&mut self, limit: &str, key: Option<&JobKey>) {
         self.0 += 1;
         if self.0.is_power_of_two() {
             let (job, key) = key.map(|it| (it.name.as_str(), it.key.as_str())).unzip();

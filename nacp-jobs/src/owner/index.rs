@@ -8,7 +8,7 @@ use hashbrown::DefaultHashBuilder;
 use crate::ids::{JobId, JobKey};
 
 #[derive(Debug, Default)]
-pub(crate) struct KeyIndex {
+pub struct KeyIndex {
     /// The hash of the idempotency key comes first, so that it can be found without the name and the scope.
     entries: BTreeSet<(u32, u32, JobId)>,
     hasher: DefaultHashBuilder,
@@ -20,35 +20,31 @@ impl KeyIndex {
     }
 
     /// `key_of` returns the key of an indexed job.
-    pub(crate) fn find(
-        &self,
-        key: &JobKey,
-        key_of: impl Fn(JobId) -> Option<JobKey>,
-    ) -> Option<JobId> {
+    pub fn find(&self, key: &JobKey, key_of: impl Fn(JobId) -> Option<JobKey>) -> Option<JobId> {
         let range = self.entry(key, JobId(0))..=self.entry(key, JobId(u64::MAX));
         let mut candidates = self.entries.range(range).map(|(.., id)| *id);
         candidates.find(|id| key_of(*id).as_ref() == Some(key))
     }
 
     /// Returns the jobs of any name and scope that have this idempotency key, and rarely others.
-    pub(crate) fn candidates(&self, key: &str) -> impl Iterator<Item = JobId> {
+    pub fn candidates(&self, key: &str) -> impl Iterator<Item = JobId> {
         let hash = self.hash(key);
         let range = (hash, 0, JobId(0))..=(hash, u32::MAX, JobId(u64::MAX));
         self.entries.range(range).map(|(.., id)| *id)
     }
 
-    pub(crate) fn insert(&mut self, key: &JobKey, id: JobId) {
+    pub fn insert(&mut self, key: &JobKey, id: JobId) {
         self.entries.insert(self.entry(key, id));
     }
 
     /// Indexes many jobs, much faster than one by one.
-    pub(crate) fn of(jobs: impl Iterator<Item = (JobKey, JobId)>) -> Self {
+    pub fn of(jobs: impl Iterator<Item = (JobKey, JobId)>) -> Self {
         let mut index = Self::default();
         index.entries = jobs.map(|(key, id)| index.entry(&key, id)).collect();
         index
     }
 
-    pub(crate) fn remove(&mut self, key: &JobKey, id: JobId) {
+    pub fn remove(&mut self, key: &JobKey, id: JobId) {
         self.entries.remove(&self.entry(key, id));
     }
 

@@ -11,10 +11,10 @@ use crate::effect::Change;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer, backoff};
 
-pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+pub const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
 /// A value of at most so many bytes is no more likely to fail a write than the record of an abort.
-pub(crate) const SMALL: usize = 1024;
+pub const SMALL: usize = 1024;
 
 /// Fewer consecutive failures, which span less than 350 ms, may be a reconnect and are no reason to discard a value.
 const PERSISTENT_FAILURES: u32 = 4;
@@ -24,7 +24,7 @@ const LINGER: Duration = Duration::from_millis(1);
 
 /// What happens to a job once a batch is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Waiter {
+pub enum Waiter {
     Accept,
     Abort,
     /// The job leaves the state that it entered with this transition count.
@@ -63,7 +63,7 @@ enum Phase<W> {
 
 /// `W` is what waits for a commit.
 #[derive(Debug)]
-pub(crate) struct Journal<W = (JobId, Waiter)> {
+pub struct Journal<W = (JobId, Waiter)> {
     next: Batch<W>,
     phase: Phase<W>,
     /// The waiters of a committed batch that has not been reported, although the next write has begun.
@@ -136,25 +136,25 @@ impl Journal {
 }
 
 impl<W> Journal<W> {
-    pub(crate) fn put(&mut self, key: Vec<u8>, value: Option<Payload>) {
+    pub fn put(&mut self, key: Vec<u8>, value: Option<Payload>) {
         self.next.changes.insert(key, value);
     }
 
     /// Takes a change out of the next write.
-    pub(crate) fn withdraw(&mut self, key: &[u8]) -> Option<Option<Payload>> {
+    pub fn withdraw(&mut self, key: &[u8]) -> Option<Option<Payload>> {
         self.next.changes.remove(key)
     }
 
-    pub(crate) fn after_commit(&mut self, waiter: W) {
+    pub fn after_commit(&mut self, waiter: W) {
         self.next.waiters.push(waiter);
     }
 
-    pub(crate) fn has_changes(&self) -> bool {
+    pub fn has_changes(&self) -> bool {
         !self.next.changes.is_empty()
     }
 
     /// Returns the entries of the next write whose keys have this prefix.
-    pub(crate) fn pending(&self, prefix: &'static [u8]) -> impl Iterator<Item = &Vec<u8>> {
+    pub fn pending(&self, prefix: &'static [u8]) -> impl Iterator<Item = &Vec<u8>> {
         let keys = self
             .next
             .changes
@@ -164,7 +164,7 @@ impl<W> Journal<W> {
     }
 
     /// Returns the latest change to an entry that is not known to be committed.
-    pub(crate) fn uncommitted(&self, key: &[u8]) -> Option<&Option<Payload>> {
+    pub fn uncommitted(&self, key: &[u8]) -> Option<&Option<Payload>> {
         self.next.changes.get(key).or_else(|| match &self.phase {
             Phase::Writing(batch) => batch.changes.get(key),
             Phase::Ready | Phase::Backoff => None,
@@ -172,33 +172,33 @@ impl<W> Journal<W> {
     }
 
     /// Returns whether writes keep failing, and the size of an entry's new value may be the cause.
-    pub(crate) fn is_blocked_by(&self, key: &[u8]) -> bool {
+    pub fn is_blocked_by(&self, key: &[u8]) -> bool {
         self.failures >= PERSISTENT_FAILURES
             && matches!(self.uncommitted(key), Some(Some(value)) if value.len() > SMALL)
     }
 
     /// Returns the entries of the next write by which it [is blocked](Self::is_blocked_by).
-    pub(crate) fn blocking(&self) -> impl Iterator<Item = &[u8]> {
+    pub fn blocking(&self) -> impl Iterator<Item = &[u8]> {
         let keys = self.error.iter().flat_map(|_| self.next.changes.keys());
         keys.map(Vec::as_slice)
             .filter(|key| self.is_blocked_by(key))
     }
 
-    pub(crate) fn error(&self) -> Option<&str> {
+    pub fn error(&self) -> Option<&str> {
         self.error.as_deref()
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.next.changes.is_empty() && !matches!(self.phase, Phase::Writing(_))
     }
 
-    pub(crate) const fn note_start(&mut self, now: Instant) {
+    pub const fn note_start(&mut self, now: Instant) {
         self.started_at = Some(now);
     }
 
     /// Returns whether the next write waits for the result of a job that has just started, and if so sets a timer.
     /// `only_accepts` says whether the write's waiters are all for jobs that must queue anyway.
-    pub(crate) fn lingers(&self, io: &mut Io, only_accepts: impl FnOnce(&[W]) -> bool) -> bool {
+    pub fn lingers(&self, io: &mut Io, only_accepts: impl FnOnce(&[W]) -> bool) -> bool {
         let left = self
             .started_at
             .map_or(Duration::ZERO, |at| LINGER.saturating_sub(io.now - at));
@@ -210,7 +210,7 @@ impl<W> Journal<W> {
     }
 
     /// Returns the next write if one is due.
-    pub(crate) fn flush(&mut self) -> Option<Vec<Change>> {
+    pub fn flush(&mut self) -> Option<Vec<Change>> {
         if !self.is_due() {
             return None;
         }
@@ -220,7 +220,7 @@ impl<W> Journal<W> {
 
     /// Like [`flush`](Self::flush), but leaves the changes to other entries, and what waits for them, to a later write.
     /// `interim` has values for some of those entries, which stand until then.
-    pub(crate) fn flush_only(
+    pub fn flush_only(
         &mut self,
         keys: impl Iterator<Item = Vec<u8>>,
         interim: Vec<Change>,
@@ -246,11 +246,11 @@ impl<W> Journal<W> {
     }
 
     /// Returns whether a write could begin now.
-    pub(crate) const fn is_ready(&self) -> bool {
+    pub const fn is_ready(&self) -> bool {
         matches!(self.phase, Phase::Ready)
     }
 
-    pub(crate) fn is_due(&self) -> bool {
+    pub fn is_due(&self) -> bool {
         self.is_ready() && self.has_changes()
     }
 
@@ -275,7 +275,7 @@ impl<W> Journal<W> {
         self.flush()
     }
 
-    pub(crate) fn committed(&mut self) -> Vec<W> {
+    pub fn committed(&mut self) -> Vec<W> {
         if let Some(waiters) = self.unreported.take() {
             return waiters;
         }
@@ -294,7 +294,7 @@ impl<W> Journal<W> {
 
     /// Schedules a retry, which is due at once without a timer, and returns all waiters.
     /// Those that keep waiting must be registered again.
-    pub(crate) fn failed(&mut self, io: &mut Io, error: &str, retry: Option<Timer>) -> Vec<W> {
+    pub fn failed(&mut self, io: &mut Io, error: &str, retry: Option<Timer>) -> Vec<W> {
         if let Phase::Writing(mut batch) = std::mem::replace(&mut self.phase, Phase::Backoff) {
             batch.changes.extend(std::mem::take(&mut self.next.changes));
             batch.waiters.append(&mut self.next.waiters);
@@ -316,11 +316,11 @@ impl<W> Journal<W> {
     }
 
     /// Returns what waits for the next write.
-    pub(crate) fn take_waiters(&mut self) -> Vec<W> {
+    pub fn take_waiters(&mut self) -> Vec<W> {
         std::mem::take(&mut self.next.waiters)
     }
 
-    pub(crate) fn end_backoff(&mut self) {
+    pub fn end_backoff(&mut self) {
         if matches!(self.phase, Phase::Backoff) {
             self.phase = Phase::Ready;
         }

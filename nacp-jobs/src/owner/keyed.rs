@@ -14,7 +14,7 @@ use crate::io::Io;
 use crate::wire::options::JobOptions;
 use crate::wire::{self, Mode, Resubmit, Submit};
 
-pub(crate) fn check_key(key: &str) -> Result<(), Answer> {
+pub fn check_key(key: &str) -> Result<(), Answer> {
     if is_key(key) {
         Ok(())
     } else {
@@ -23,7 +23,7 @@ pub(crate) fn check_key(key: &str) -> Result<(), Answer> {
 }
 
 impl JobKey {
-    pub(crate) fn not_found(&self) -> Answer {
+    pub fn not_found(&self) -> Answer {
         let Self { name, key, .. } = self;
         failure::not_found(format!(
             "no job `{name}` with the key `{key}` is known here"
@@ -32,21 +32,21 @@ impl JobKey {
 }
 
 /// A request for a keyed job.
-#[derive(Clone)]
-pub(crate) struct Keyed {
-    pub(crate) key: JobKey,
+#[derive(Clone, Debug)]
+pub struct Keyed {
+    pub key: JobKey,
     /// `None` for an unmarked request.
-    pub(crate) mode: Option<Mode>,
-    pub(crate) submission: SubmissionId,
-    pub(crate) argument: Payload,
+    pub mode: Option<Mode>,
+    pub submission: SubmissionId,
+    pub argument: Payload,
     /// `None` for `NApp.join`, which has no argument.
-    pub(crate) digest: Option<Digest>,
-    pub(crate) options: JobOptions,
+    pub digest: Option<Digest>,
+    pub options: JobOptions,
 }
 
 impl Keyed {
     /// Returns the name of the job that a request is for.
-    pub(crate) fn name_of(request: &Requested) -> Option<Text> {
+    pub fn name_of(request: &Requested) -> Option<Text> {
         #[derive(Deserialize)]
         struct Named {
             name: Text,
@@ -100,7 +100,7 @@ impl Keyed {
     }
 
     /// Also parses `NApp.submit`, which only a hub serves.
-    pub(crate) fn parse_at_hub(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
+    pub fn parse_at_hub(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
         if request.target.as_deref() != Some(wire::SUBMIT) {
             return Self::parse(io, request, key);
         }
@@ -118,7 +118,7 @@ impl Keyed {
         })
     }
 
-    pub(crate) fn differs_from(&self, digest: Option<Digest>) -> bool {
+    pub fn differs_from(&self, digest: Option<Digest>) -> bool {
         self.digest.zip(digest).is_some_and(|(ours, theirs)| {
             ours != theirs && !theirs.is_earlier_form_of(&self.argument)
         })

@@ -4,19 +4,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::history::JobLog;
 
-pub(crate) const MAX_BYTES: usize = 64 << 10;
+pub const MAX_BYTES: usize = 64 << 10;
 const MAX_REDRAWN: usize = 1024;
 
 /// Returns as much of a redrawn line as is kept.
-pub(crate) fn redrawn(line: &str) -> Option<String> {
+pub fn redrawn(line: &str) -> Option<String> {
     (!line.is_empty()).then(|| line[..line.floor_char_boundary(MAX_REDRAWN)].to_owned())
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Log {
+pub struct Log {
     /// The bytes dropped before `text`.
-    pub(crate) start: u64,
-    pub(crate) text: String,
+    pub start: u64,
+    pub text: String,
 }
 
 impl Log {
@@ -25,7 +25,7 @@ impl Log {
     }
 
     /// Appends text that follows a gap of `skipped` bytes.
-    pub(crate) fn append(&mut self, skipped: u64, text: &str) {
+    pub fn append(&mut self, skipped: u64, text: &str) {
         let excess = text.ceil_char_boundary(text.len().saturating_sub(MAX_BYTES));
         let gap = skipped.saturating_add(excess as u64);
         if gap > 0 {
@@ -39,7 +39,7 @@ impl Log {
         }
     }
 
-    pub(crate) fn trim(&mut self) {
+    pub fn trim(&mut self) {
         let excess = self
             .text
             .ceil_char_boundary(self.text.len().saturating_sub(MAX_BYTES));
@@ -47,7 +47,7 @@ impl Log {
         self.start = self.start.saturating_add(excess as u64);
     }
 
-    pub(crate) fn read(&self, offset: u64, is_finished: bool) -> JobLog {
+    pub fn read(&self, offset: u64, is_finished: bool) -> JobLog {
         let skip = offset
             .saturating_sub(self.start)
             .min(self.text.len() as u64);

@@ -15,7 +15,7 @@ const POSITION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// `T` orders the jobs.
 #[derive(Debug)]
-pub(crate) struct Pool<T = JobId> {
+pub struct Pool<T = JobId> {
     limit: Option<usize>,
     busy: usize,
     queue: JobSet<T>,
@@ -24,7 +24,7 @@ pub(crate) struct Pool<T = JobId> {
     /// The last job that the sweep has visited, and how many jobs are queued up to it.
     sweep: Option<(T, u64)>,
     /// Whether the last refresh was too recent for another.
-    pub(crate) is_throttled: bool,
+    pub is_throttled: bool,
 }
 
 impl<T> Default for Pool<T> {
@@ -53,7 +53,7 @@ impl<T: Numbered> Pool<T> {
     }
 
     /// Queues a job in its order, and returns its position or an upper bound of it.
-    pub(crate) fn push(&mut self, job: T) -> u64 {
+    pub fn push(&mut self, job: T) -> u64 {
         self.queue.insert(job);
         if self.queue.iter().next_back() != Some(job) {
             (self.is_stale, self.sweep) = (true, None);
@@ -64,7 +64,7 @@ impl<T: Numbered> Pool<T> {
         self.queue.len() as u64
     }
 
-    pub(crate) fn remove(&mut self, job: T) {
+    pub fn remove(&mut self, job: T) {
         self.queue.remove(job);
         self.is_stale = !self.queue.is_empty();
         if let Some((_, count)) = self.sweep.as_mut().filter(|(last, _)| job <= *last) {
@@ -99,7 +99,7 @@ impl<T: Numbered> Pool<T> {
     }
 
     /// Refreshes positions, and if there were any, stays throttled until `timer` fires.
-    pub(crate) fn refresh_throttled(
+    pub fn refresh_throttled(
         &mut self,
         io: &mut Io,
         timer: impl FnOnce() -> Timer,

@@ -24,31 +24,31 @@ const MAX_BYTES: usize = 4 << 20;
 
 /// A part, or a progress update that its handler waits for.
 #[derive(Debug, Clone)]
-pub(crate) struct Item {
-    pub(crate) token: Token,
-    pub(crate) payload: Payload,
+pub struct Item {
+    pub token: Token,
+    pub payload: Payload,
     /// The number of a part.
-    pub(crate) number: Option<u64>,
+    pub number: Option<u64>,
 }
 
 /// The end of a job, as its readers are to see it.
 #[derive(Debug, Clone)]
-pub(crate) struct Conclusion {
-    pub(crate) answer: Answer,
-    pub(crate) parts: u64,
+pub struct Conclusion {
+    pub answer: Answer,
+    pub parts: u64,
     /// Marks a retained failure as reported once the response is acknowledged.
-    pub(crate) reports: Option<Purpose>,
+    pub reports: Option<Purpose>,
 }
 
 /// What became of an item at one reader.
-pub(crate) type Receipt = (JobId, Token, Result<(), Undelivered>);
+pub type Receipt = (JobId, Token, Result<(), Undelivered>);
 
 #[derive(Debug)]
-pub(crate) struct Reader {
-    pub(crate) job: JobId,
+pub struct Reader {
+    pub job: JobId,
     pub(crate) running: RunningId,
-    pub(crate) from: AppId,
-    pub(crate) request: MessageId,
+    pub from: AppId,
+    pub request: MessageId,
     /// `None` if the job has no key.
     is_joined: Option<bool>,
     /// Whether foreign apps do not know its request, so that a refusal must be marked.
@@ -141,7 +141,7 @@ impl Reader {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Readers {
+pub struct Readers {
     all: BTreeMap<ReaderId, Box<Reader>>,
     by_job: BTreeSet<(JobId, ReaderId)>,
     by_request: HashMap<RunningId, ReaderId>,
@@ -153,7 +153,7 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
-    pub(crate) fn attach(
+    pub fn attach(
         &mut self,
         io: &mut Io,
         job: JobId,
@@ -203,7 +203,7 @@ impl Readers {
     }
 
     /// Detaches a reader whose link has ended. Its caller may resubmit.
-    pub(crate) fn lose(&mut self, io: &mut Io, id: ReaderId, reason: Undelivered) {
+    pub fn lose(&mut self, io: &mut Io, id: ReaderId, reason: Undelivered) {
         if let Some(reader) = self.detach(id, reason)
             && reader.is_keyed()
             && reader.is_caller()
@@ -214,28 +214,22 @@ impl Readers {
     }
 
     /// Expects the callers of the jobs up to `last`, which have been restored.
-    pub(crate) fn expect_callers(&mut self, io: &mut Io, last: JobId) {
+    pub fn expect_callers(&mut self, io: &mut Io, last: JobId) {
         self.absences.note_restart(io, last);
     }
 
     /// Stops expecting the callers that are overdue. The parts that have waited for them may then continue.
-    pub(crate) fn end_absences(&mut self, io: &Io) {
+    pub fn end_absences(&mut self, io: &Io) {
         self.absences.expire(io.now);
     }
 
     /// Returns whether a job has a caller, or one may be about to return.
-    pub(crate) fn has_caller(&self, job: JobId) -> bool {
+    pub fn has_caller(&self, job: JobId) -> bool {
         self.absences.contains(job) || self.of(job).any(|(_, reader)| reader.is_caller())
     }
 
     /// Responds to one reader at once, whatever it was still to be sent.
-    pub(crate) fn dismiss(
-        &mut self,
-        io: &mut Io,
-        id: ReaderId,
-        answer: Answer,
-        token: Option<Token>,
-    ) {
+    pub fn dismiss(&mut self, io: &mut Io, id: ReaderId, answer: Answer, token: Option<Token>) {
         if let Some(reader) = self.detach(id, Undelivered::Discarded) {
             let answer = match reader.is_extended {
                 true => failure::understood(answer),
@@ -246,7 +240,7 @@ impl Readers {
     }
 
     /// Ends the request of a caller that has stopped waiting (specification, 8.4.6). Returns `false` if it is not a reader's.
-    pub(crate) fn handle_abandoned(&mut self, io: &mut Io, request: &RunningId) -> bool {
+    pub fn handle_abandoned(&mut self, io: &mut Io, request: &RunningId) -> bool {
         let Some(&id) = self.by_request.get(request) else {
             return false;
         };
@@ -258,7 +252,7 @@ impl Readers {
         true
     }
 
-    pub(crate) fn find(&self, request: &RunningId) -> Option<(ReaderId, JobId)> {
+    pub fn find(&self, request: &RunningId) -> Option<(ReaderId, JobId)> {
         let id = self.by_request.get(request)?;
         Some((*id, self.all.get(id)?.job))
     }
@@ -267,19 +261,19 @@ impl Readers {
         Some(self.all.get(&id)?.job)
     }
 
-    pub(crate) fn of(&self, job: JobId) -> impl Iterator<Item = (ReaderId, &Reader)> {
+    pub fn of(&self, job: JobId) -> impl Iterator<Item = (ReaderId, &Reader)> {
         let ids = self
             .by_job
             .range((job, ReaderId(0))..=(job, ReaderId(u64::MAX)));
         ids.filter_map(|(_, id)| Some((*id, &**self.all.get(id)?)))
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (ReaderId, &Reader)> {
+    pub fn iter(&self) -> impl Iterator<Item = (ReaderId, &Reader)> {
         self.all.iter().map(|(id, reader)| (*id, &**reader))
     }
 
     /// Returns whether a drain must wait for a response that is still behind parts. It waits for no bystander.
-    pub(crate) fn delays_drain(&self, io: &Io) -> bool {
+    pub fn delays_drain(&self, io: &Io) -> bool {
         self.all.values().any(|reader| {
             reader.ending.is_some()
                 && !reader.status.is_read_only
@@ -287,18 +281,18 @@ impl Readers {
         })
     }
 
-    pub(crate) fn progress(&self, io: &mut Io, job: JobId, update: &Payload) {
+    pub fn progress(&self, io: &mut Io, job: JobId, update: &Payload) {
         for (_, reader) in self.of(job) {
             io.progress(&reader.running, update);
         }
     }
 
-    pub(crate) fn ids(&self, job: JobId) -> Vec<ReaderId> {
+    pub fn ids(&self, job: JobId) -> Vec<ReaderId> {
         self.of(job).map(|(id, _)| id).collect()
     }
 
     /// Returns whether the handler must still wait for a reader to consume an item.
-    pub(crate) fn is_awaited(&self, io: &Io, job: JobId, token: Token) -> bool {
+    pub fn is_awaited(&self, io: &Io, job: JobId, token: Token) -> bool {
         self.of(job).any(|(_, reader)| {
             reader
                 .items
@@ -308,7 +302,7 @@ impl Readers {
         })
     }
 
-    pub(crate) fn set_status(&mut self, id: ReaderId, status: Status) {
+    pub fn set_status(&mut self, id: ReaderId, status: Status) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -324,26 +318,26 @@ impl Readers {
         }
     }
 
-    pub(crate) fn set_read_only(&mut self, id: ReaderId, is_read_only: bool) {
+    pub fn set_read_only(&mut self, id: ReaderId, is_read_only: bool) {
         if let Some(reader) = self.all.get_mut(&id) {
             reader.status.is_read_only = is_read_only;
         }
     }
 
     /// Notes that a reader has rejoined the job that its own submission started.
-    pub(crate) fn set_creator(&mut self, id: ReaderId) {
+    pub fn set_creator(&mut self, id: ReaderId) {
         if let Some(reader) = self.all.get_mut(&id) {
             reader.status.is_created = Some(true);
         }
     }
 
-    pub(crate) fn offer_all(&mut self, io: &mut Io, job: JobId, item: &Item) {
+    pub fn offer_all(&mut self, io: &mut Io, job: JobId, item: &Item) {
         for id in self.ids(job) {
             self.offer(io, id, item);
         }
     }
 
-    pub(crate) fn offer(&mut self, io: &mut Io, id: ReaderId, item: &Item) {
+    pub fn offer(&mut self, io: &mut Io, id: ReaderId, item: &Item) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -391,7 +385,7 @@ impl Readers {
         true
     }
 
-    pub(crate) fn end(&mut self, id: ReaderId, ending: Conclusion) {
+    pub fn end(&mut self, id: ReaderId, ending: Conclusion) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -407,12 +401,7 @@ impl Readers {
         self.due.insert(id);
     }
 
-    pub(crate) fn handle_status_settled(
-        &mut self,
-        io: &mut Io,
-        id: ReaderId,
-        settlement: &Settlement,
-    ) {
+    pub fn handle_status_settled(&mut self, io: &mut Io, id: ReaderId, settlement: &Settlement) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -424,12 +413,7 @@ impl Readers {
         self.due.insert(id);
     }
 
-    pub(crate) fn handle_item_settled(
-        &mut self,
-        io: &mut Io,
-        id: ReaderId,
-        settlement: &Settlement,
-    ) {
+    pub fn handle_item_settled(&mut self, io: &mut Io, id: ReaderId, settlement: &Settlement) {
         let Some(reader) = self
             .all
             .get_mut(&id)
@@ -478,7 +462,7 @@ impl Readers {
     }
 
     /// Serves the blocked readers of an app until its link is full again.
-    pub(crate) fn unblock(&mut self, io: &mut Io, app: &AppId) {
+    pub fn unblock(&mut self, io: &mut Io, app: &AppId) {
         let range = (app.clone(), ReaderId(0))..=(app.clone(), ReaderId(u64::MAX));
         while let Some(entry) = self.blocked.range(range.clone()).next().cloned() {
             self.blocked.remove(&entry);
@@ -490,7 +474,7 @@ impl Readers {
     }
 
     /// Sends what is due, and returns the next receipt.
-    pub(crate) fn poll(&mut self, io: &mut Io) -> Option<Receipt> {
+    pub fn poll(&mut self, io: &mut Io) -> Option<Receipt> {
         while let Some(id) = self.due.pop_first() {
             self.serve(io, id);
         }

@@ -40,7 +40,7 @@ const SCOPE: u8 = 0xff;
 pub(crate) const ABORTED: u32 = u32::MAX;
 
 /// The id of a caller's first request, and the number of its retries.
-pub(crate) type SubmissionId = (MessageId, u32);
+pub type SubmissionId = (MessageId, u32);
 
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
@@ -87,14 +87,14 @@ pub(crate) struct Header {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Verdict {
+pub enum Verdict {
     Succeeded,
     Failed,
     Aborted,
 }
 
 impl Verdict {
-    pub(crate) const fn stage(self) -> JobStage {
+    pub const fn stage(self) -> JobStage {
         match self {
             Self::Succeeded => JobStage::Succeeded,
             Self::Failed => JobStage::Failed,
@@ -133,7 +133,7 @@ pub(crate) struct Lifetime {
     pub(crate) boot: u32,
 }
 
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

@@ -17,12 +17,12 @@ const STRANGERS: &str = "\0*";
 const PADDED_BYTES: usize = AppId::MAX_BYTES + 1;
 
 /// Returns the scope of this app's own jobs, which are the local user's.
-pub(crate) const fn local() -> Text {
+pub const fn local() -> Text {
     Text::from_static(LOCAL)
 }
 
 /// Returns the scope of the jobs that an app starts. One without a user is refused before that.
-pub(crate) fn of(io: &Io, app: &AppId) -> Text {
+pub fn of(io: &Io, app: &AppId) -> Text {
     let user = io.node.user_of(app);
     match user.and_then(|user| io.node.owner_of(user)) {
         Some(owner) => Text::format(format_args!("{MARK}{}", owner.as_str())),
@@ -32,7 +32,7 @@ pub(crate) fn of(io: &Io, app: &AppId) -> Text {
 }
 
 /// Returns the earlier scopes in which an app finds a key that its own lacks, in order.
-pub(crate) fn earlier(io: &Io, app: &AppId) -> impl Iterator<Item = Option<Text>> + use<> {
+pub fn earlier(io: &Io, app: &AppId) -> impl Iterator<Item = Option<Text>> + use<> {
     let user = io.node.user_of(app);
     let padded = user.and_then(User::id).map(|user| {
         let padding = ".".repeat(AppId::MAX_BYTES - user.as_str().len());
@@ -47,12 +47,12 @@ pub(crate) fn earlier(io: &Io, app: &AppId) -> impl Iterator<Item = Option<Text>
     padded.into_iter().chain(private).map(Some).chain([None])
 }
 
-pub(crate) fn is_earlier(scope: Option<&Text>) -> bool {
+pub fn is_earlier(scope: Option<&Text>) -> bool {
     scope.is_none_or(|scope| !scope.starts_with(MARK))
 }
 
 /// Returns whether an app finds the keys of this scope.
-pub(crate) fn is_reached(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
+pub fn is_reached(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
     match scope {
         None => true,
         Some(_) if is_earlier(scope) => earlier(io, app).any(|it| it.as_ref() == scope),
@@ -61,18 +61,18 @@ pub(crate) fn is_reached(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
 }
 
 /// Returns whether an app reaches an earlier scope only by its id. It may be a tenant's name, so the jobs of other apps in it are not this one's.
-pub(crate) fn is_claimed(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
+pub fn is_claimed(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
     let owner = || io.node.owner_of(io.node.user_of(app)?);
     scope.is_some_and(|it| it == app.as_str()) && owner().as_ref() != Some(app)
 }
 
 /// Returns whether all jobs of a scope belong to whoever reaches it.
-pub(crate) fn is_private(scope: Option<&Text>) -> bool {
+pub fn is_private(scope: Option<&Text>) -> bool {
     scope.is_some_and(|scope| ![LOCAL, STRANGERS].contains(&scope.as_str()))
 }
 
 /// Returns whether a job that waits for a batch in `scope` also waits for that batch's jobs in `other`.
-pub(crate) fn includes(scope: Option<&Text>, other: Option<&Text>) -> bool {
+pub fn includes(scope: Option<&Text>, other: Option<&Text>) -> bool {
     let owner = scope.and_then(|it| it.strip_prefix(MARK));
     scope == other || owner.is_some_and(|owner| other.is_none_or(|other| other == owner))
 }
@@ -87,7 +87,7 @@ pub(crate) fn share(scope: &Text) -> Text {
 }
 
 /// Returns the verified owner whose scope this is.
-pub(crate) fn owner(scope: Option<&Text>) -> Option<AppId> {
+pub fn owner(scope: Option<&Text>) -> Option<AppId> {
     let scope = scope?;
     let padded = || {
         let name = scope.trim_end_matches('.').strip_suffix('|');

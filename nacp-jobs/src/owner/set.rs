@@ -8,7 +8,7 @@ use crate::ids::JobId;
 const BITS: u64 = u64::BITS as u64;
 
 /// A job's number, which sorts after anything else in the value.
-pub(crate) trait Numbered: Copy + Ord {
+pub trait Numbered: Copy + Ord {
     fn number(&mut self) -> &mut u64;
 }
 
@@ -26,7 +26,7 @@ impl<K: Copy + Ord> Numbered for (K, JobId) {
 
 /// Job numbers are dense, so with one bit for each, a million of them stay in the processor's cache.
 #[derive(Debug)]
-pub(crate) struct JobSet<T = JobId> {
+pub struct JobSet<T = JobId> {
     /// By the job of their lowest bit. No word is 0.
     words: BTreeMap<T, u64>,
     len: usize,
@@ -42,15 +42,15 @@ impl<T> Default for JobSet<T> {
 }
 
 impl<T: Numbered> JobSet<T> {
-    pub(crate) const fn len(&self) -> usize {
+    pub const fn len(&self) -> usize {
         self.len
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
+    pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    pub(crate) fn insert(&mut self, job: T) {
+    pub fn insert(&mut self, job: T) {
         let (base, bit) = split(job);
         self.insert_bits(base, bit);
     }
@@ -62,7 +62,7 @@ impl<T: Numbered> JobSet<T> {
     }
 
     /// Returns whether the job was in the set.
-    pub(crate) fn remove(&mut self, job: T) -> bool {
+    pub fn remove(&mut self, job: T) -> bool {
         let (base, bit) = split(job);
         let Some(word) = self.words.get_mut(&base) else {
             return false;
@@ -80,23 +80,23 @@ impl<T: Numbered> JobSet<T> {
         was_member
     }
 
-    pub(crate) fn first(&self) -> Option<T> {
+    pub fn first(&self) -> Option<T> {
         self.iter().next()
     }
 
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = T> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = T> {
         self.words.iter().flat_map(Members::new)
     }
 
     /// Returns the jobs that follow `job`.
-    pub(crate) fn after(&self, job: T) -> impl Iterator<Item = T> {
+    pub fn after(&self, job: T) -> impl Iterator<Item = T> {
         let words = self.words.range(split(job).0..);
         words
             .flat_map(Members::new)
             .skip_while(move |it| *it <= job)
     }
 
-    pub(crate) fn range(&self, range: Range<T>) -> impl DoubleEndedIterator<Item = T> {
+    pub fn range(&self, range: Range<T>) -> impl DoubleEndedIterator<Item = T> {
         let [first, last] = [range.start, range.end.max(range.start)].map(|job| split(job).0);
         let jobs = self.words.range(first..=last).flat_map(Members::new);
         jobs.filter(move |job| range.contains(job))
@@ -104,19 +104,19 @@ impl<T: Numbered> JobSet<T> {
 }
 
 impl JobSet {
-    pub(crate) fn contains(&self, job: JobId) -> bool {
+    pub fn contains(&self, job: JobId) -> bool {
         let (base, bit) = split(job);
         self.word(base) & bit != 0
     }
 
-    pub(crate) fn is_disjoint(&self, other: &Self) -> bool {
+    pub fn is_disjoint(&self, other: &Self) -> bool {
         self.words
             .iter()
             .all(|(base, word)| other.word(*base) & word == 0)
     }
 
     /// Returns the first number from `job` that is not in the set, or the highest number.
-    pub(crate) fn next_absent(&self, mut job: JobId) -> JobId {
+    pub fn next_absent(&self, mut job: JobId) -> JobId {
         loop {
             let present = (self.word(split(job).0) >> (job.0 % BITS)).trailing_ones();
             if present == 0 || job.0 == u64::MAX {
@@ -127,7 +127,7 @@ impl JobSet {
     }
 
     /// Returns the first multiple of 64 from `job` at which `len` consecutive members begin.
-    pub(crate) fn next_run(&self, job: JobId, len: u64) -> Option<JobId> {
+    pub fn next_run(&self, job: JobId, len: u64) -> Option<JobId> {
         let full = self
             .words
             .range(job..)

@@ -10,7 +10,7 @@ use super::scope;
 
 /// The retained outcomes of each [share](scope::share). `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
-pub(crate) struct Shares<K> {
+pub struct Shares<K> {
     count: usize,
     bytes: u64,
     /// The outcomes and bytes of each owner.
@@ -35,15 +35,11 @@ impl<K> Default for Shares<K> {
 }
 
 impl<K: Ord + Clone> Shares<K> {
-    pub(crate) fn insert(&mut self, owner: Option<&Text>, id: K, len: u64) {
+    pub fn insert(&mut self, owner: Option<&Text>, id: K, len: u64) {
         self.extend(owner, [(id, len)]);
     }
 
-    pub(crate) fn extend(
-        &mut self,
-        owner: Option<&Text>,
-        outcomes: impl IntoIterator<Item = (K, u64)>,
-    ) {
+    pub fn extend(&mut self, owner: Option<&Text>, outcomes: impl IntoIterator<Item = (K, u64)>) {
         let (mut count, mut total) = (0, 0);
         self.change(owner.map(scope::share), |ids, bytes| {
             for (id, len) in outcomes {
@@ -55,7 +51,7 @@ impl<K: Ord + Clone> Shares<K> {
         (self.count, self.bytes) = (self.count + count, self.bytes + total);
     }
 
-    pub(crate) fn oldest(&self) -> Option<K> {
+    pub fn oldest(&self) -> Option<K> {
         self.by_age.first().cloned()
     }
 
@@ -65,7 +61,7 @@ impl<K: Ord + Clone> Shares<K> {
         ids.first().filter(|_| ids.len() > max_count).cloned()
     }
 
-    pub(crate) fn remove(&mut self, owner: Option<&Text>, id: K, len: u64) {
+    pub fn remove(&mut self, owner: Option<&Text>, id: K, len: u64) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - len);
         self.change(owner.map(scope::share), |ids, bytes| {
             ids.remove(&id);
@@ -73,12 +69,12 @@ impl<K: Ord + Clone> Shares<K> {
         });
     }
 
-    pub(crate) const fn bytes(&self) -> u64 {
+    pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
     /// Returns the outcome to evict next, and the limit that requires it.
-    pub(crate) fn excess(&self, max_count: usize, max_bytes: u64) -> Option<(K, &'static str)> {
+    pub fn excess(&self, max_count: usize, max_bytes: u64) -> Option<(K, &'static str)> {
         if self.count > max_count {
             Some((self.by_count.first()?.1.clone(), "max_results"))
         } else if self.bytes > max_bytes && self.count > 1 {

@@ -19,7 +19,7 @@ const FIRST_SAVE: Duration = Duration::from_secs(1);
 
 /// The stored running time since each earlier boot.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Boots {
+pub struct Boots {
     /// Oldest first: a boot, and the milliseconds run since its end. A row also covers the boots since the previous row's.
     rows: Vec<(u32, u64)>,
     /// The latest timestamp among the outcomes of boot 0, which is also what a release without these rows writes.
@@ -47,9 +47,9 @@ impl Boots {
 }
 
 #[derive(Debug)]
-pub(crate) struct Uptime {
+pub struct Uptime {
     /// The number of this boot.
-    pub(crate) boot: u32,
+    pub boot: u32,
     since: Instant,
     period: Duration,
     /// As it was at `since`.
@@ -58,7 +58,7 @@ pub(crate) struct Uptime {
 
 impl Uptime {
     /// `outcomes` has the boot and a timestamp of each stored outcome.
-    pub(crate) fn new(
+    pub fn new(
         now: Instant,
         period: Duration,
         mut boots: Boots,
@@ -86,14 +86,14 @@ impl Uptime {
     }
 
     /// Returns how long to retain an outcome that is being restored, or has just been produced.
-    pub(crate) fn remaining(&self, boot: u32) -> Duration {
+    pub fn remaining(&self, boot: u32) -> Duration {
         let row = self.boots.rows.iter().find(|(last, _)| boot <= *last);
         let used = row.filter(|_| boot < self.boot).map_or(0, |(_, ms)| *ms);
         self.period.saturating_sub(Duration::from_millis(used))
     }
 
     /// Returns what to store now.
-    pub(crate) fn boots(&self, now: Instant) -> Boots {
+    pub fn boots(&self, now: Instant) -> Boots {
         let mut boots = self.boots.clone();
         for (_, ms) in &mut boots.rows {
             let used = Duration::from_millis(*ms).saturating_add(self.elapsed(now));
@@ -103,7 +103,7 @@ impl Uptime {
     }
 
     /// Returns when to store the boots next, so that a crash loses at most a fifth of this boot's time. `None` after one period.
-    pub(crate) fn next_save(&self, now: Instant) -> Option<Instant> {
+    pub fn next_save(&self, now: Instant) -> Option<Instant> {
         let elapsed = self.elapsed(now);
         let delay = (elapsed / 4).max(FIRST_SAVE.min(self.period / 16));
         (elapsed < self.period).then(|| after(now, delay.max(Duration::from_millis(1))))

@@ -10,14 +10,14 @@ use super::{Mode, encode};
 use crate::owner::record::is_default;
 
 /// The most jobs in one [`ADD`](super::ADD).
-pub(crate) const MAX_ADDED: usize = 1000;
+pub const MAX_ADDED: usize = 1000;
 
 /// The most jobs in each list of a [`Counted`].
-pub(crate) const MAX_COUNTED: usize = 10_000;
+pub const MAX_COUNTED: usize = 10_000;
 
 /// The first item of the payload of `NApp.submit`.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Submit {
+pub struct Submit {
     pub(crate) name: Text,
     pub(crate) options: JobOptions,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,39 +31,39 @@ pub(crate) struct Submit {
 /// The first item of the argument of [`ADD`](super::ADD).
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Add {
-    pub(crate) name: Text,
+pub struct Add {
+    pub name: Text,
     #[serde(default)]
-    pub(crate) options: JobOptions,
+    pub options: JobOptions,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) allow_empty: bool,
+    pub allow_empty: bool,
 }
 
 /// A job's key, perhaps with a concurrency key of its own.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a key, or a key and a concurrency key")]
-pub(crate) enum AddedKey {
+pub enum AddedKey {
     Alone(Text),
     Both(Text, Text),
 }
 
 impl AddedKey {
-    pub(crate) const fn key(&self) -> &Text {
+    pub const fn key(&self) -> &Text {
         let (Self::Alone(key) | Self::Both(key, _)) = self;
         key
     }
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Added {
-    pub(crate) created: u16,
-    pub(crate) existing: u16,
-    pub(crate) conflicts: Vec<usize>,
+pub struct Added {
+    pub created: u16,
+    pub existing: u16,
+    pub conflicts: Vec<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Action {
+pub enum Action {
     Retry,
     Abort,
     Delete,
@@ -73,35 +73,35 @@ pub(crate) enum Action {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Select {
+pub struct Select {
     /// A [`JobQuery`](crate::JobQuery), which by itself would ignore a misspelt field.
-    pub(crate) query: Payload,
-    pub(crate) action: Action,
+    pub query: Payload,
+    pub action: Action,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) priority: Option<i32>,
+    pub priority: Option<i32>,
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) from_start: bool,
+    pub from_start: bool,
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) is_dry_run: bool,
+    pub is_dry_run: bool,
     /// What remains, from the first to before the second: job numbers, or positions in `counted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) range: Option<[u64; 2]>,
+    pub range: Option<[u64; 2]>,
     /// Restricts the step to these jobs. A hub that does not know the field refuses the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) counted: Option<Counted>,
+    pub counted: Option<Counted>,
 }
 
 /// The jobs that one step of a dry run would change, in their order. The client holds them, so an open question costs the hub nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Counted {
+pub struct Counted {
     /// The run of the hub. After a crash or a restore, the next may give the same numbers to other jobs.
-    pub(crate) run: u64,
+    pub run: u64,
     #[serde(with = "differences")]
-    pub(crate) jobs: Vec<u64>,
+    pub jobs: Vec<u64>,
     /// Those that would only leave the query's batch.
     #[serde(with = "differences")]
-    pub(crate) shared: Vec<u64>,
+    pub shared: Vec<u64>,
 }
 
 /// Each number as its difference from the previous one, which usually takes one byte.
@@ -154,44 +154,44 @@ mod differences {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Selected {
-    pub(crate) applied: u64,
-    pub(crate) skipped: u64,
-    pub(crate) denied: u64,
+pub struct Selected {
+    pub applied: u64,
+    pub skipped: u64,
+    pub denied: u64,
     /// The skipped jobs that have left the query's batch.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) shared: u64,
+    pub shared: u64,
     /// The applied jobs whose keys are another user's.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) of_other_users: u64,
+    pub of_other_users: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) counted: Option<Counted>,
+    pub counted: Option<Counted>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) range: Option<[u64; 2]>,
+    pub range: Option<[u64; 2]>,
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) is_unknown_name: bool,
+    pub is_unknown_name: bool,
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) is_unknown_batch: bool,
+    pub is_unknown_batch: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Pause {
-    pub(crate) name: Text,
-    pub(crate) is_paused: bool,
+pub struct Pause {
+    pub name: Text,
+    pub is_paused: bool,
 }
 
 /// The argument of [`SCHEDULE`](super::SCHEDULE).
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ScheduleControl {
-    pub(crate) id: String,
-    pub(crate) action: ScheduleAction,
+pub struct ScheduleControl {
+    pub id: String,
+    pub action: ScheduleAction,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ScheduleAction {
+pub enum ScheduleAction {
     Start,
     Pause,
     Resume,
@@ -199,9 +199,9 @@ pub(crate) enum ScheduleAction {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Batches {
+pub struct Batches {
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) batch: Option<Text>,
+    pub batch: Option<Text>,
 }
 
 /// Returns the argument of [`PAUSE`](super::PAUSE).

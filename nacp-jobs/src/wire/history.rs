@@ -54,7 +54,8 @@ named! {
 }
 
 impl JobStage {
-    pub(crate) const ALL: [Self; 7] = [
+    #[doc(hidden)]
+    pub const ALL: [Self; 7] = [
         Self::Queued,
         Self::Delayed,
         Self::Paused,
@@ -122,7 +123,6 @@ pub struct JobQuery {
 /// One page of the jobs that match a [`JobQuery`].
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct JobPage {
     /// The jobs, newest first.
     pub jobs: Vec<JobRecord>,
@@ -135,6 +135,10 @@ pub struct JobPage {
     /// Whether this app can see no job of the query's batch. It is set only in the first page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unknown_batch: bool,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
 /// How far a client has read the history or the results of one query, and what they have lacked so far.
@@ -191,7 +195,6 @@ impl Paging {
 /// A job at a hub. Times are milliseconds since 1970, by the hub's clock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct JobRecord {
     /// The id by which the job can be controlled.
     pub id: MessageId,
@@ -253,12 +256,15 @@ pub struct JobRecord {
     /// `previous-attempt` or `unreachable-worker`. Later hubs may give other reasons.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_reason: Option<String>,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
 /// One run of a hub's job on a worker. Times are milliseconds since 1970, by the hub's clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AttemptInfo {
     /// Its number, from 1.
     pub number: u32,
@@ -278,6 +284,10 @@ pub struct AttemptInfo {
     /// Set if that error is internal: the id under which the worker has logged it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_id: Option<String>,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
 /// The end of a job's log. Offsets count UTF-8 bytes across all attempts.
@@ -301,7 +311,6 @@ pub struct JobLog {
 /// The jobs and workers of one job name at a hub.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct QueueInfo {
     /// The job name.
     pub name: String,
@@ -326,30 +335,33 @@ pub struct QueueInfo {
     /// Whether the queue is paused, so that no attempt starts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paused: bool,
-    /// The [limit](crate::HubJob::concurrency) on its attempts.
+    /// The limit (`HubJob::concurrency`) on its attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrency: Option<u32>,
-    /// The [limit](crate::HubJob::concurrency_per_key) on the attempts of one concurrency key.
+    /// The limit (`HubJob::concurrency_per_key`) on the attempts of one concurrency key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub concurrency_per_key: Option<u32>,
-    /// The [rate](crate::HubJob::rate) of its starts, such as `5/s`.
+    /// The rate (`HubJob::rate`) of its starts, such as `5/s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
-    /// The [rate](crate::HubJob::rate_per_key) of the starts of one concurrency key.
+    /// The rate (`HubJob::rate_per_key`) of the starts of one concurrency key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_per_key: Option<String>,
-    /// For how many milliseconds the hub [keeps](crate::HubConfig::keep_results) an outcome.
+    /// For how many milliseconds the hub keeps (`HubConfig::keep_results`) an outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_results_ms: Option<u64>,
     /// The schedules that submit this job.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedules: Vec<ScheduleInfo>,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
-/// The state of a [`HubSchedule`](crate::HubSchedule). Times are milliseconds since 1970, by the hub's clock.
+/// The state of a `HubSchedule`. Times are milliseconds since 1970, by the hub's clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ScheduleInfo {
     /// Its id.
     pub id: String,
@@ -366,12 +378,15 @@ pub struct ScheduleInfo {
     /// Whether it is paused, and so has no next tick.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paused: bool,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
 /// A worker's share of one job name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct WorkerInfo {
     /// The worker.
     pub app: AppId,
@@ -382,6 +397,10 @@ pub struct WorkerInfo {
     /// Whether it is unreachable. It keeps its attempts until its lease ends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unreachable: bool,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
 /// Lets a 32-bit hub read any size that a 64-bit peer can send.

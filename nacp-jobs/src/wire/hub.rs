@@ -10,82 +10,82 @@ use super::encode;
 use super::history::JobRecord;
 
 /// The refusal of a report whose attempt is not the current one.
-pub(crate) const SUPERSEDED: &str = "superseded";
+pub const SUPERSEDED: &str = "superseded";
 
 /// The delay before a hub or a worker repeats a message to the other.
-pub(crate) const RESEND_DELAY: Duration = Duration::from_millis(200);
+pub const RESEND_DELAY: Duration = Duration::from_millis(200);
 
 /// The first item of the payload of `NApp.attempt`.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Assignment {
-    pub(crate) name: Text,
-    pub(crate) key: Text,
-    pub(crate) number: u32,
-    pub(crate) parts: u64,
+pub struct Assignment {
+    pub name: Text,
+    pub key: Text,
+    pub number: u32,
+    pub parts: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Lease {
-    pub(crate) lease_ms: u64,
-    pub(crate) release: Vec<Text>,
-    pub(crate) list: bool,
+pub struct Lease {
+    pub lease_ms: u64,
+    pub release: Vec<Text>,
+    pub list: bool,
     /// The attempts that have exceeded their timeout.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) stop: Vec<Text>,
+    pub stop: Vec<Text>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Leased {
-    pub(crate) is_accepting: bool,
+pub struct Leased {
+    pub is_accepting: bool,
     #[serde(default)]
-    pub(crate) attempts: Vec<Held>,
+    pub attempts: Vec<Held>,
     /// Always set, and read only by a hub of 0.2.7.
     #[serde(default)]
     pub(crate) can_stop: bool,
     /// Only with a list of attempts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) shared: Vec<Shared>,
+    pub shared: Vec<Shared>,
 }
 
 /// Slots of a worker that several names share.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Shared {
-    pub(crate) slots: u64,
-    pub(crate) names: Vec<Text>,
+pub struct Shared {
+    pub slots: u64,
+    pub names: Vec<Text>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Held {
-    pub(crate) name: Text,
-    pub(crate) key: Text,
-    pub(crate) is_running: bool,
+pub struct Held {
+    pub name: Text,
+    pub key: Text,
+    pub is_running: bool,
 }
 
 /// The first item of the payload of `NApp.report`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub(crate) key: Text,
-    pub(crate) sequence: u64,
+pub struct Report {
+    pub key: Text,
+    pub sequence: u64,
     #[serde(default)]
-    pub(crate) parts: u64,
+    pub parts: u64,
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) log: String,
+    pub log: String,
     #[serde(default)]
-    pub(crate) skipped: u64,
+    pub skipped: u64,
     /// The text that follows report `sequence`, for readers only. A later report repeats it as `log`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) draft: Option<String>,
+    pub draft: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) redrawn: Option<String>,
+    pub redrawn: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Enqueue {
-    pub(crate) name: Text,
-    pub(crate) key: Text,
+pub struct Enqueue {
+    pub name: Text,
+    pub key: Text,
 }
 
 /// Returns the argument of [`ENQUEUE`](super::ENQUEUE).
@@ -104,7 +104,7 @@ pub fn derived_key(caller: &AppId, request: &MessageId) -> Text {
     derive_id(caller.as_str().as_bytes(), &request.to_text()).to_text()
 }
 
-pub(crate) fn derive_id(namespace: &[u8], name: &str) -> MessageId {
+pub fn derive_id(namespace: &[u8], name: &str) -> MessageId {
     let hash = Sha256::new_with_prefix(namespace)
         .chain_update([0xff])
         .chain_update(name)
@@ -116,13 +116,13 @@ pub(crate) fn derive_id(namespace: &[u8], name: &str) -> MessageId {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Selection {
-    pub(crate) job: MessageId,
+    pub job: MessageId,
     #[serde(default)]
-    pub(crate) key: Option<String>,
+    pub key: Option<String>,
     #[serde(default)]
-    pub(crate) offset: u64,
+    pub offset: u64,
     #[serde(default)]
-    pub(crate) from_start: bool,
+    pub from_start: bool,
 }
 
 impl Selection {

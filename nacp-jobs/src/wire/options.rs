@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::ids::is_key;
 
 /// The end of the year 9999, in milliseconds since 1970.
-pub(crate) const LAST_DATE: u64 = 253_402_300_799_999;
+#[doc(hidden)]
+pub const LAST_DATE: u64 = 253_402_300_799_999;
 
 /// How a hub schedules a job. Any other peer refuses a job that has options, and the hub refuses invalid ones.
 ///
@@ -22,15 +23,20 @@ pub(crate) const LAST_DATE: u64 = 253_402_300_799_999;
 #[must_use]
 pub struct JobOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) priority: Option<i32>,
+    #[doc(hidden)]
+    pub priority: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) delay_ms: Option<u64>,
+    #[doc(hidden)]
+    pub delay_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) start_at: Option<u64>,
+    #[doc(hidden)]
+    pub start_at: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) concurrency_key: Option<String>,
+    #[doc(hidden)]
+    pub concurrency_key: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) batch: Option<String>,
+    #[doc(hidden)]
+    pub batch: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     after: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,7 +65,7 @@ impl JobOptions {
     }
 
     /// Sets a key of 1 to 256 bytes, such as a tenant. Within a priority, keys take turns, and each is limited by
-    /// [`HubJob::concurrency_per_key`](crate::HubJob::concurrency_per_key).
+    /// `HubJob::concurrency_per_key`.
     pub fn concurrency_key(mut self, key: impl Into<String>) -> Self {
         self.concurrency_key = Some(key.into());
         self
@@ -85,13 +91,15 @@ impl JobOptions {
     }
 
     /// Returns the batch that the job waits for, and whether any outcome will do.
-    pub(crate) fn dependency(&self) -> Option<(&str, bool)> {
+    #[doc(hidden)]
+    pub fn dependency(&self) -> Option<(&str, bool)> {
         let batch = self.after.as_deref().or(self.after_any.as_deref())?;
         Some((batch, self.after.is_none()))
     }
 
     /// Returns what is wrong with them at the date `now`.
-    pub(crate) fn check(&self, now: u64) -> Result<(), &'static str> {
+    #[doc(hidden)]
+    pub fn check(&self, now: u64) -> Result<(), &'static str> {
         let start = self.delay_ms.map(|delay| now.saturating_add(delay));
         let mut batches = [&self.batch, &self.after, &self.after_any]
             .into_iter()

@@ -44,7 +44,6 @@ impl fmt::Display for JobState {
 /// An unfinished job in a worker's list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct JobInfo {
     /// The id of the request that started the job, by which it can be controlled.
     pub id: MessageId,
@@ -75,6 +74,10 @@ pub struct JobInfo {
     /// At a hub, [why it makes no progress](crate::JobRecord::wait_reason).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_reason: Option<String>,
+    /// In place of `#[non_exhaustive]`, under which `nacp-hub` could not make one.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub _more: (),
 }
 
 /// Whether an app can do its work.
@@ -98,6 +101,7 @@ pub struct Health {
 }
 
 /// Returns whether a progress update may appear in a list: it has at most 1 KiB, and cannot make encoding the list fail.
-pub(crate) fn is_listable(update: &Payload) -> bool {
+#[doc(hidden)]
+pub fn is_listable(update: &Payload) -> bool {
     update.len() <= 1024 && Payload::new(&[[[update]]]).is_ok()
 }

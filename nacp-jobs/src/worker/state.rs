@@ -133,7 +133,7 @@ mod tests {
             Enqueue, Isolate, Quarantine, Release, Slot, Committed, Pause, Resume, Abort, Suspend,
             Supersede, TimeOut, Join, Succeed, Fail, Discard,
         ];
-        let table = crate::table::render(State::AwaitingHandler, &inputs, State::on);
+        let table = nacp_test_support::table::render(State::AwaitingHandler, &inputs, State::on);
         assert!(
             table == include_str!("state.table"),
             "state.table should be:\n{table}"

@@ -184,6 +184,7 @@ impl JobTable {
                     progress: job.progress().filter(|update| is_listable(update)).cloned(),
                     quarantined: job.quarantine_reason().map(str::to_owned),
                     wait_reason: None,
+                    _more: (),
                 });
             }
         }

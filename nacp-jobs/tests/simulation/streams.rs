@@ -13,7 +13,6 @@ mod departures;
 mod early_ends;
 mod ends;
 mod fleet;
-mod hand;
 mod holds;
 mod host;
 mod jobs;
@@ -34,6 +33,7 @@ mod windows;
 mod world;
 
 use nacp_test_support::seeds::{Sweep, replayed_seed};
+use nacp_test_support::stream_peer::hand;
 
 use crate::FULL_SEEDS;
 use world::World;

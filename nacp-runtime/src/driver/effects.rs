@@ -16,6 +16,7 @@ use crate::pending::streams::Half;
 impl State {
     #[inline]
     pub(crate) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
+        #[cfg(feature = "hub")]
         super::hub::set_clock(driver, &mut self.endpoint, now);
         let login = self.endpoint.node().login().0;
         if driver.login.load(Relaxed) != login {
@@ -180,6 +181,7 @@ impl State {
         let (notices, wakes) = (&mut self.observers.notices, &mut out.wakes);
         match effect {
             Effect::Write(changes) => store::spawn_write(driver, changes),
+            #[cfg(feature = "hub")]
             Effect::HubWrite(_) | Effect::HubRead(_) | Effect::HubRewound => {
                 super::hub::route(driver, effect)
             }

@@ -31,6 +31,7 @@ pub struct Options {
     /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`](crate::Driver::restore).
     pub storage: Option<Arc<dyn JobStorage>>,
     /// Makes the app a hub, once [`Driver::start_hub`](crate::Driver::start_hub) has been called.
+    #[cfg(feature = "hub")]
     pub hub: Option<crate::hub::Hub>,
     /// The default reconnect policy.
     pub reconnect: Reconnect,
@@ -62,6 +63,7 @@ impl Options {
             extension: None,
             fabric: None,
             storage: None,
+            #[cfg(feature = "hub")]
             hub: None,
             reconnect: Reconnect::default(),
             auth: None,

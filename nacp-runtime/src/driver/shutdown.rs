@@ -146,6 +146,7 @@ impl Driver {
     }
 
     fn release_hub(&self) {
+        #[cfg(feature = "hub")]
         if let Some(hub) = &self.options.hub {
             hub.release_storage();
         }

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select;
-use nacp_jobs::{Change, HubConfig, HubConfigError, HubIndex, HubSchedule, ScheduleError};
-use nacp_link::{Answer, Undelivered};
-use nacp_proto::Payload;
+use nacp_hub::{HubConfig, HubConfigError, HubEndpoint as _, HubIndex, HubSchedule, ScheduleError};
+use nacp_jobs::Change;
 use nacp_store::{HubStorage, StorageError, WriteError};
 use nacp_transport_tcp::deadline::timeout;
 use tokio::time::sleep;
@@ -55,24 +54,6 @@ impl Driver {
         cooperate().await;
         hub.fenced.cancelled().await;
         self.tasks.wait().await;
-    }
-
-    /// Calls an ability of this app's own hub. Once polled, the call takes effect.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node ends first.
-    #[doc(hidden)]
-    pub async fn call_hub(
-        self: &Arc<Self>,
-        ability: &str,
-        argument: &Payload,
-    ) -> Result<Answer, Undelivered> {
-        let calling = self.operate(|endpoint, now, token| {
-            endpoint.set_hub_clock(now, wall_clock_at(now));
-            endpoint.call_hub(now, ability, argument, token);
-        });
-        calling.await
     }
 
     /// Replaces the hub's schedules.

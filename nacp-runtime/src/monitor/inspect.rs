@@ -6,8 +6,9 @@ use std::sync::Arc;
 use nacp_jobs::wire::Control;
 use nacp_jobs::{Directory, Health, JobInfo, Member, MemberChange, MemberCursor};
 use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Totals, Undelivered};
-use nacp_proto::{AppId, MessageId, Signal};
+use nacp_proto::{AppId, MessageId, Payload, Signal};
 
+use crate::clock::wall_clock_at;
 use crate::driver::Driver;
 use crate::driver::waits::Waits;
 use crate::events::observers::links::LinkWatch;
@@ -51,10 +52,7 @@ impl Driver {
 
     /// See [`Node::oldest_request`](nacp_link::Node::oldest_request).
     #[doc(hidden)]
-    pub fn oldest_request(
-        &self,
-        app: &AppId,
-    ) -> Option<(nacp_proto::Payload, nacp_proto::Headers)> {
+    pub fn oldest_request(&self, app: &AppId) -> Option<(Payload, nacp_proto::Headers)> {
         self.lock().node().oldest_request(app)
     }
 
@@ -154,5 +152,23 @@ impl Driver {
     pub async fn control_with(self: &Arc<Self>, control: &Control) -> Result<Answer, Undelivered> {
         self.operate(|endpoint, now, token| endpoint.control_with(now, control, token))
             .await
+    }
+
+    /// Calls an ability of this app's own hub, or of its worker if it has none. Once polled, the call takes effect.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node ends first.
+    #[doc(hidden)]
+    pub async fn call_hub(
+        self: &Arc<Self>,
+        ability: &str,
+        argument: &Payload,
+    ) -> Result<Answer, Undelivered> {
+        let calling = self.operate(|endpoint, now, token| {
+            endpoint.set_hub_clock(now, wall_clock_at(now));
+            endpoint.call_hub(now, ability, argument, token);
+        });
+        calling.await
     }
 }

@@ -1,5 +1,6 @@
 //! Reporting through the `metrics` crate.
 
+#[cfg(feature = "hub")]
 mod hub;
 
 use std::sync::Arc;
@@ -96,6 +97,7 @@ impl Driver {
     }
 
     fn publish_values(&self) {
+        #[cfg(feature = "hub")]
         hub::publish(self);
         let app = self.app.to_string();
         let (info, totals, links) = {
@@ -215,6 +217,7 @@ pub(crate) async fn publish(driver: Arc<Driver>) {
 }
 
 fn describe() {
+    #[cfg(feature = "hub")]
     hub::describe();
     describe_gauge!(
         "nacp_connections",

@@ -31,6 +31,8 @@ pub mod hand;
 pub mod heard;
 #[cfg(feature = "jobs")]
 pub mod job_pair;
+#[cfg(feature = "jobs")]
+pub mod leaks;
 #[cfg(feature = "link")]
 pub mod link;
 #[cfg(feature = "apps")]
@@ -51,10 +53,13 @@ pub mod postgres;
 pub mod process;
 #[cfg(feature = "apps")]
 pub mod proxy;
+#[cfg(feature = "jobs")]
+pub mod rng;
 pub mod seeds;
 pub mod stopwatch;
 #[cfg(feature = "jobs")]
 pub mod stream_peer;
+pub mod table;
 #[cfg(feature = "apps")]
 pub mod wire;
 

@@ -1,5 +1,7 @@
 //! An endpoint connected in memory to a bare node, whose segments a test writes by hand (specification, section 17).
 
+pub mod hand;
+
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{CallId, Effect, Endpoint, Streaming, Submission};

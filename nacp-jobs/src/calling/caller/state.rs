@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn the_transitions_are_those_of_the_table() {
         let inputs = [Send, Accept, Resubmit, Delay, Recall, Finish, Reopen, Hold];
-        let table = crate::table::render(State::Unassigned, &inputs, State::on);
+        let table = nacp_test_support::table::render(State::Unassigned, &inputs, State::on);
         assert!(
             table == include_str!("state.table"),
             "state.table should be:\n{table}"

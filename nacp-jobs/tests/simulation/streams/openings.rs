@@ -1,25 +1,13 @@
 //! Requests that cannot open streams (specification, 17.1).
 
 use std::task::Poll;
-use std::time::Duration;
 
-use nacp_jobs::{
-    Failure, HubConfig, HubIndex, Outcome, Placement, StreamFailure, StreamOwner, Submission,
-};
+use nacp_jobs::{Failure, Outcome, Placement, StreamFailure, StreamOwner, Submission};
 use nacp_link::{Answer, OPEN_STREAMS, Request};
 use nacp_proto::Payload;
-use nacp_test_support::stream_peer::{MEMORY_MAX, StreamPeer, job};
+use nacp_test_support::stream_peer::{MEMORY_MAX, job};
 
-use super::hand::{Job, connect, last_run, last_segment, request, response};
-
-#[track_caller]
-fn assert_refused(peer: &mut StreamPeer, refused: &Request, kind: &str) -> Failure {
-    let token = request(peer, refused);
-    let failure = response(peer, token).unwrap();
-    assert_eq!(failure.kind.as_deref(), Some(kind), "{refused:?}");
-    assert_eq!((last_run(peer), last_segment(peer)), (None, None));
-    failure
-}
+use super::hand::{Job, assert_refused, connect, last_segment};
 
 #[test]
 fn a_malformed_opening_is_refused() {
@@ -54,18 +42,6 @@ fn a_request_that_disagrees_with_its_handler_is_unsupported() {
     ] {
         assert_refused(peer, &request, Failure::UNSUPPORTED);
     }
-}
-
-#[test]
-fn a_name_that_a_hub_owns_has_no_streams() {
-    let peer = &mut StreamPeer::new(|endpoint, now| {
-        let config = HubConfig::new(["output", "render"]);
-        endpoint.start_hub(now, Duration::ZERO, config, HubIndex::default());
-    });
-    for name in ["output", "render"] {
-        assert_refused(peer, &peer.opening(name, 1, 0), Failure::UNSUPPORTED);
-    }
-    Job::served(peer).assert_completes(peer);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The metrics of a hub's queues.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
+use nacp_hub::HubEndpoint as _;
 
 use crate::clock::now;
 use crate::driver::Driver;
