@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 use nacp_link::{Answer, Node, Token, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 
-use crate::calling::caller::CallerInputs;
+use crate::calling::caller::Caller;
 use crate::calling::dispatcher::{DispatcherInputs, Parts};
-use crate::calling::holder::HolderInputs;
+use crate::calling::holder::Holder;
 use crate::config::{Config, WORKER_REDIAL};
 use crate::directory::{Announcer, Directory, Feed};
 use crate::hub::HubInputs;
@@ -32,7 +32,7 @@ use crate::stream::Streams;
 use crate::wire::Control;
 use crate::wire::status::{Health, JobInfo};
 use crate::worker::{SharedSlots, Worker};
-use lazy::{Lazy, LazyCaller, lazy};
+use lazy::{Lazy, lazy};
 use shutdown::{Delivery, Shutdown};
 use startup::Startup;
 
@@ -50,11 +50,12 @@ pub struct Endpoint {
     io: Io,
     worker: Lazy<Worker>,
     hub: Option<Box<dyn HubInputs>>,
-    caller: LazyCaller,
+    /// Created for the first job that this app submits.
+    caller: Option<Box<Caller>>,
     /// Created for the first call that names no worker.
     dispatcher: Option<Box<dyn DispatcherInputs>>,
     /// Created for the first peer that requests wait for.
-    holder: Option<Box<dyn HolderInputs>>,
+    holder: Option<Box<Holder>>,
     streams: Lazy<Streams>,
     directory: Directory,
     announcer: Announcer,
@@ -90,7 +91,7 @@ impl Endpoint {
             worker: lazy(move || Worker::new(limits, now, unix)),
             hub: None,
             streams: lazy(move || Streams::new(window)),
-            caller: LazyCaller::default(),
+            caller: None,
             dispatcher: None,
             holder: None,
             directory: Directory::new(now),
@@ -131,14 +132,15 @@ impl Endpoint {
         }
     }
 
-    fn with_caller(&mut self, input: impl FnOnce(&mut dyn CallerInputs, &mut Io)) {
-        if let Some(caller) = self.caller.inputs() {
+    fn with_caller(&mut self, input: impl FnOnce(&mut Caller, &mut Io)) {
+        if let Some(caller) = self.caller.as_deref_mut() {
             input(caller, &mut self.io);
         }
     }
 
     fn with_dispatcher(&mut self, input: impl FnOnce(&mut dyn DispatcherInputs, &mut Parts<'_>)) {
-        if let Some((dispatcher, caller)) = self.dispatcher.as_mut().zip(self.caller.existing()) {
+        if let Some((dispatcher, caller)) = self.dispatcher.as_mut().zip(self.caller.as_deref_mut())
+        {
             let mut parts = Parts {
                 io: &mut self.io,
                 caller,

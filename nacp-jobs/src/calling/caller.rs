@@ -28,7 +28,6 @@ use crate::io::{Alarm, Io, PROBE, Timer, backoff};
 use crate::wire::Status;
 use call::{Call, ProgressGap};
 pub(crate) use holding::HoldNote;
-pub(crate) use inputs::CallerInputs;
 use release::{Detached, Loss};
 use remainder::Remainder;
 use state::{Handle, Input, Stage, State, Streams};

@@ -5,23 +5,18 @@
 
 mod entry;
 mod holds;
-mod inputs;
 mod queues;
 mod returning;
 mod sending;
 mod terms;
 
-use std::time::Instant;
-
 use hashbrown::HashMap;
 use nacp_link::{
-    Answer, Event, Login, Node, Refused, Request, Settlement, StreamEnd, StreamId, Token,
-    Undelivered,
+    Answer, Event, Node, Refused, Settlement, StreamEnd, StreamId, Token, Undelivered,
 };
 use nacp_proto::{AppId, Text};
 
-use super::caller::CallerInputs;
-use crate::calling::submission::Made;
+use super::caller::Caller;
 use crate::decision::is_transient;
 use crate::effect::{Effect, Outcome};
 use crate::ids::{CallId, HoldId};
@@ -29,7 +24,6 @@ use crate::io::Io;
 use entry::{Entry, Kind};
 pub use holds::HoldError;
 pub(crate) use holds::Holds;
-pub(crate) use inputs::HolderInputs;
 use queues::{Queues, RETRY};
 pub(crate) use terms::Terms;
 
@@ -45,85 +39,49 @@ pub(crate) struct Holder {
     failed_jobs: Vec<(CallId, Outcome)>,
 }
 
-impl HolderInputs for Holder {
-    fn commands(&mut self) -> &mut Holder {
-        self
-    }
-
-    fn holds(&self) -> &Holds {
+impl Holder {
+    pub(crate) const fn holds(&self) -> &Holds {
         &self.holds
     }
 
-    fn holds_mut(&mut self) -> &mut Holds {
+    pub(crate) const fn holds_mut(&mut self) -> &mut Holds {
         &mut self.holds
     }
 
-    fn name(&mut self, io: &mut Io, hold: HoldId, app: &AppId) {
+    /// Gives a hold the name that its peer has revealed.
+    pub(crate) fn name(&mut self, io: &mut Io, hold: HoldId, app: &AppId) {
         self.holds.name(hold, app);
         self.handle_link(io, app);
     }
 
-    fn end(&mut self, io: &mut Io, hold: HoldId) {
+    pub(crate) fn end(&mut self, io: &mut Io, hold: HoldId) {
         self.holds.remove(hold);
         for app in self.queues.apps() {
             self.queues.wake(io, &app);
         }
     }
 
-    fn call(
-        &mut self,
-        io: &mut Io,
-        request: &Request,
-        token: Token,
-        since: Instant,
-        made: Made,
-    ) -> Result<bool, Refused> {
-        self.add_call(io, request, token, since, made)
-    }
-
-    fn cancel_call(&mut self, io: &mut Io, token: Token) {
-        self.remove_call(io, token);
-    }
-
-    fn subscribe(
-        &mut self,
-        io: &mut Io,
-        to: &AppId,
-        pattern: &Text,
-        waiter: Token,
-        since: Instant,
-        login: Login,
-    ) -> Result<StreamId, Refused> {
-        self.add_subscription(io, to, pattern, waiter, since, login)
-    }
-
-    fn unsubscribe(&mut self, io: &mut Io, stream: StreamId) -> Option<StreamId> {
-        self.remove_subscription(io, stream)
-    }
-
-    fn disconnect(&mut self, io: &mut Io, app: &AppId) {
+    /// Fails what is held for an app, and lets what is under way end with its link.
+    pub(crate) fn disconnect(&mut self, io: &mut Io, app: &AppId) {
         self.fail_all(io, app, Undelivered::PeerGone);
         for entry in self.entries.values_mut() {
             entry.is_final |= entry.to == *app;
         }
     }
 
-    fn terminate(&mut self, io: &mut Io) {
+    pub(crate) fn terminate(&mut self, io: &mut Io) {
         self.holds = Holds::default();
         for app in self.queues.apps() {
             self.fail_all(io, &app, Undelivered::Terminated);
         }
     }
 
-    fn intercept(&mut self, io: &mut Io, event: &mut Event, unstarted: Option<Token>) -> bool {
-        self.handle_event(io, event, unstarted)
-    }
-
-    fn has_due(&self) -> bool {
+    /// Returns whether it must be advanced.
+    pub(crate) fn has_due(&self) -> bool {
         self.queues.has_due()
     }
 
-    fn handle_link(&mut self, io: &mut Io, app: &AppId) {
+    pub(crate) fn handle_link(&mut self, io: &mut Io, app: &AppId) {
         self.queues.wake(io, app);
         if self.holds.update(&io.node, app) {
             // The other apps may be behind it, or may turn out to have no route.
@@ -133,17 +91,18 @@ impl HolderInputs for Holder {
         }
     }
 
-    fn handle_room(&mut self, app: &AppId) {
+    pub(crate) fn handle_room(&mut self, app: &AppId) {
         self.queues.handle_room(app);
     }
 
-    fn handle_due(&mut self, io: &mut Io, app: &AppId) {
+    /// Retries an app's refused requests, or looks for it behind the gateways.
+    pub(crate) fn handle_due(&mut self, io: &mut Io, app: &AppId) {
         if self.queues.wake(io, app) && io.node.link_state(app).is_none() && io.node.has_gateway() {
             io.probe(app);
         }
     }
 
-    fn handle_expired(&mut self, io: &mut Io, token: Token) {
+    pub(crate) fn handle_expired(&mut self, io: &mut Io, token: Token) {
         let Some(entry) = self.entries.get_mut(&token) else {
             return;
         };
@@ -157,7 +116,8 @@ impl HolderInputs for Holder {
         self.fail(io, token, settlement);
     }
 
-    fn advance(&mut self, io: &mut Io, mut caller: Option<&mut (dyn CallerInputs + 'static)>) {
+    /// Sends what can leave. The node's events must have been handled, so that all that has returned is in its place.
+    pub(crate) fn advance(&mut self, io: &mut Io, mut caller: Option<&mut Caller>) {
         while let Some((call, note)) = caller.as_mut().and_then(|it| it.poll_hold_note()) {
             self.handle_note(io, call, note);
         }
@@ -173,9 +133,7 @@ impl HolderInputs for Holder {
             io.emit(Effect::RoutesChanged);
         }
     }
-}
 
-impl Holder {
     pub(crate) fn begin(&mut self, io: &mut Io, hold: HoldId, app: Option<&AppId>) {
         self.holds.insert(hold);
         if let Some(app) = app {
@@ -183,12 +141,7 @@ impl Holder {
         }
     }
 
-    fn flush(
-        &mut self,
-        io: &mut Io,
-        mut caller: Option<&mut (dyn CallerInputs + 'static)>,
-        app: &AppId,
-    ) {
+    fn flush(&mut self, io: &mut Io, mut caller: Option<&mut Caller>, app: &AppId) {
         if !self.holds.covers(app) && io.node.link_state(app).is_none() {
             return self.fail_all(io, app, Undelivered::NoRoute);
         }

@@ -6,7 +6,6 @@ use nacp_link::{Answer, Refused, RunningId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal};
 
 use super::Endpoint;
-use crate::calling::caller::CallerInputs as _;
 use crate::calling::dispatcher::{Dispatcher, Parts};
 use crate::calling::submission::{Placement, Submission};
 use crate::effect::Outcome;
@@ -64,7 +63,7 @@ impl Endpoint {
             .get_or_insert_with(|| Box::new(Dispatcher::new(self.config.clone())));
         let mut parts = Parts {
             io: &mut self.io,
-            caller: self.caller.get(),
+            caller: self.caller.get_or_insert_default(),
             directory: &self.directory,
         };
         let call = dispatcher.submit(&mut parts, submission, placement);
@@ -72,10 +71,14 @@ impl Endpoint {
             self.streams.add_call(&self.io, call, &opening, None);
         }
         if self.has_terminated {
-            self.caller.get().handle_terminated(&mut self.io);
+            self.caller
+                .get_or_insert_default()
+                .handle_terminated(&mut self.io);
         } else if self.shutdown.is_some() {
             let refused = Outcome::Unanswered(Undelivered::Terminated);
-            self.caller.get().finish(&mut self.io, call, refused);
+            self.caller
+                .get_or_insert_default()
+                .finish(&mut self.io, call, refused);
         }
         call
     }
@@ -95,7 +98,9 @@ impl Endpoint {
     /// were confirmed before its job moved, the signal is queued behind them instead.
     pub fn signal(&mut self, now: Instant, call: CallId, signal: Signal, token: Token) -> bool {
         self.touch(now);
-        self.caller.get().signal(&mut self.io, call, signal, token)
+        self.caller
+            .get_or_insert_default()
+            .signal(&mut self.io, call, signal, token)
     }
 
     /// Signals one request, as [`Node::signal`](nacp_link::Node::signal) does. It may be a request to this app's own hub.
@@ -122,7 +127,9 @@ impl Endpoint {
     #[doc(hidden)]
     pub fn cancel_signal(&mut self, now: Instant, call: CallId, token: Token) {
         self.touch(now);
-        self.caller.get().cancel_signal(&mut self.io, call, token);
+        self.caller
+            .get_or_insert_default()
+            .cancel_signal(&mut self.io, call, token);
     }
 
     /// Lets the handler that sent a part continue.
@@ -135,14 +142,18 @@ impl Endpoint {
     /// Reports that the user has read a call's outcome, so that [`release`](Self::release) need not log it.
     #[doc(hidden)]
     pub fn handle_outcome_read(&mut self, call: CallId) {
-        self.caller.get().handle_outcome_read(call);
+        self.caller
+            .get_or_insert_default()
+            .handle_outcome_read(call);
     }
 
     /// Reports that the user no longer waits for a call that the driver still follows. That aborts a cancellable job.
     #[doc(hidden)]
     pub fn handle_dropped(&mut self, now: Instant, call: CallId) {
         self.touch(now);
-        self.caller.get().handle_dropped(&mut self.io, call);
+        self.caller
+            .get_or_insert_default()
+            .handle_dropped(&mut self.io, call);
     }
 
     /// Stops reporting on a call, and lets its job run. If the job is refused or may be lost, that is logged as a warning.
@@ -156,7 +167,9 @@ impl Endpoint {
             self.has_stream_work = true;
             return self.streams.release(&mut self.io, call);
         }
-        self.caller.get().release(&mut self.io, call);
+        self.caller
+            .get_or_insert_default()
+            .release(&mut self.io, call);
     }
 
     /// Releases a call, and withdraws it if it has not been transmitted.
@@ -164,10 +177,15 @@ impl Endpoint {
         self.touch(now);
         // An abort needs its request.
         if self.streams.has(StreamOwner::Call(call))
-            || self.caller.get().handle_dropped(&mut self.io, call)
+            || self
+                .caller
+                .get_or_insert_default()
+                .handle_dropped(&mut self.io, call)
         {
             return self.release(now, call);
         }
-        self.caller.get().cancel(&mut self.io, call);
+        self.caller
+            .get_or_insert_default()
+            .cancel(&mut self.io, call);
     }
 }

@@ -7,7 +7,7 @@ use nacp_link::{Login, Refused, Request, StreamId, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, RequestKind, Text};
 
 use super::Endpoint;
-use crate::calling::holder::{HoldError, Holder, HolderInputs, Holds, Terms};
+use crate::calling::holder::{HoldError, Holder, Holds, Terms};
 use crate::calling::refusal;
 use crate::calling::submission::Made;
 use crate::calling::submission::Submission;
@@ -26,8 +26,8 @@ impl Endpoint {
     pub fn hold(&mut self, now: Instant, hold: HoldId, app: Option<&AppId>) {
         self.touch(now);
         if !self.has_terminated {
-            let holder = self.holder.get_or_insert_with(|| Box::<Holder>::default());
-            holder.commands().begin(&mut self.io, hold, app);
+            let holder = self.holder.get_or_insert_default();
+            holder.begin(&mut self.io, hold, app);
         }
     }
 
@@ -226,7 +226,7 @@ impl Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn with_holder(&mut self, input: impl FnOnce(&mut dyn HolderInputs, &mut Io)) {
+    pub(super) fn with_holder(&mut self, input: impl FnOnce(&mut Holder, &mut Io)) {
         if let Some(holder) = &mut self.holder {
             input(holder.as_mut(), &mut self.io);
         }
@@ -257,9 +257,9 @@ impl Endpoint {
         since: Instant,
         submission: &Submission,
     ) -> Result<CallId, Refused> {
-        let (io, caller) = (&mut self.io, self.caller.get());
+        let (io, caller) = (&mut self.io, self.caller.get_or_insert_default());
         match following(&mut self.holder, io, &submission.request.to) {
-            Some(holder) => holder.commands().submit(io, caller, submission, since),
+            Some(holder) => holder.submit(io, caller, submission, since),
             None => caller.submit(io, submission, Routing::Named),
         }
     }
@@ -267,10 +267,10 @@ impl Endpoint {
 
 /// Returns the holder if it follows the requests to an app.
 fn following<'a>(
-    holder: &'a mut Option<Box<dyn HolderInputs>>,
+    holder: &'a mut Option<Box<Holder>>,
     io: &Io,
     app: &AppId,
-) -> Option<&'a mut Box<dyn HolderInputs>> {
+) -> Option<&'a mut Box<Holder>> {
     holder
         .as_mut()
         .filter(|it| it.holds().follows(&io.node, app))

@@ -6,6 +6,7 @@ use nacp_link::{Answer, Cause, Event, LinkChange, Requested, Settlement, Tell, T
 use nacp_proto::{AppId, Payload, RequestKind};
 
 use super::Endpoint;
+use crate::calling::caller::Caller;
 use crate::decision::Evidence;
 use crate::directory;
 use crate::effect::Effect;
@@ -108,14 +109,14 @@ impl Endpoint {
         }
         self.with_dispatcher(|it, parts| it.advance(parts, members));
         if let Some(holder) = &mut self.holder {
-            holder.advance(&mut self.io, self.caller.inputs());
+            holder.advance(&mut self.io, self.caller.as_deref_mut());
         }
-        self.with_caller(|it, io| it.advance(io));
+        self.with_caller(Caller::advance);
         self.advance_delivery();
         self.is_dirty = false;
         self.advance_shutdown();
-        self.is_dirty |=
-            self.caller.existing().is_some_and(|it| it.has_notes()) || self.io.has_local_events();
+        self.is_dirty |= self.caller.as_deref_mut().is_some_and(|it| it.has_notes())
+            || self.io.has_local_events();
         self.io.emit(Effect::Transmit);
     }
 
@@ -143,7 +144,7 @@ impl Endpoint {
             }
             Timer::Control(job) => self.worker.complete_controls(io, job),
             Timer::Call(call) => {
-                if let Some(caller) = self.caller.inputs() {
+                if let Some(caller) = self.caller.as_deref_mut() {
                     let holds = self.holder.as_ref().map(|it| it.holds());
                     let outage = holds.and_then(|it| it.outage(&io.node));
                     caller.handle_call_due(io, call, outage);

@@ -82,7 +82,7 @@ impl Endpoint {
     /// Returns the events and the jobs that [`terminate`](Self::terminate) has left. Call it once its token has settled and the effects are drained.
     pub fn leftovers(&mut self) -> Leftovers {
         let mut left = self.io.node.leftovers().clone();
-        left.jobs = self.caller.existing().map_or(0, |it| it.lost());
+        left.jobs = self.caller.as_deref_mut().map_or(0, |it| it.lost());
         left
     }
 
@@ -99,7 +99,7 @@ impl Endpoint {
             shutdown.deadline <= io.now
                 || !self
                     .caller
-                    .inputs()
+                    .as_deref_mut()
                     .is_some_and(|it| it.delays_shutdown(io))
         };
         if let Some(mut shutdown) = self.shutdown.take_if(is_due) {

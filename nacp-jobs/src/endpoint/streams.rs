@@ -238,7 +238,7 @@ impl Endpoint {
         let opening = self
             .streams
             .opening(&mut self.io, &submission.request.target, None);
-        let call = self.caller.get().refuse(
+        let call = self.caller.get_or_insert_default().refuse(
             &mut self.io,
             submission.clone(),
             failure::no_stream_memory(),
@@ -362,7 +362,7 @@ impl Endpoint {
                 Command::Pin(call) => self.with_caller(|it, _| it.handle_streams_begun(call)),
                 Command::Succeed(call) => self.with_caller(|it, _| it.handle_output_complete(call)),
                 Command::Fail(call, answer) => self.with_caller(|it, io| it.fail(io, call, answer)),
-                Command::Release(call) => self.with_caller(|it, _| it.handle_streams_ended(call)),
+                Command::Release(call) => self.with_caller(|it, _| it.handle_outcome_read(call)),
                 Command::Expire(run) => self.worker.expire_run(io, run),
                 Command::PausePoint(run) => self.worker.pause_point(io, run),
                 Command::SendPart(run, part) => {

@@ -1,129 +1,53 @@
 //! The events and timers that an endpoint passes to its caller.
 
-use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-use nacp_link::{Answer, Refused, RunningId, Settlement, Token, Undelivered};
+use nacp_link::{Answer, Refused, RunningId, Undelivered};
 use nacp_proto::{AppId, Payload, Text};
 
 use super::call::{Acceptance, ProgressGap};
 use super::holding::HoldNote;
 use super::state::{Input, State, Streams};
 use super::{Caller, MIN_WATCH, Note};
-use crate::decision::Evidence;
 use crate::effect::{Effect, Outcome};
 use crate::ids::CallId;
 use crate::io::{Io, Timer};
 use crate::wire::Status;
 
-/// Every endpoint routes these. As a trait object, the caller is linked only into the programs that submit jobs.
-pub(crate) trait CallerInputs: Debug + Send + Sync {
-    /// Returns the caller, for the commands of the application and the dispatcher.
-    fn commands(&mut self) -> &mut Caller;
-
+impl Caller {
     /// Returns whether a shutdown must wait for a worker to confirm a released job, or for a link to take confirmed signals.
-    fn delays_shutdown(&self, io: &Io) -> bool;
-
-    /// Reports a call's first segment, after which no other worker can run it.
-    fn handle_streams_begun(&mut self, id: CallId);
-
-    /// Reports that a call's handler has succeeded, so that only its response is outstanding.
-    fn handle_output_complete(&mut self, id: CallId);
-
-    /// Reports that a call's streams have ended. They have reported any failure.
-    fn handle_streams_ended(&mut self, id: CallId);
-
-    /// Finishes a call with an error that has arisen in this app.
-    fn fail(&mut self, io: &mut Io, id: CallId, error: Answer);
-
-    /// Sends resubmissions and signals. The node's events must have been handled, so that no request is stale.
-    fn advance(&mut self, io: &mut Io);
-
-    fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId);
-
-    /// A caller that only waits sends nothing, so no ACK timeout would move it from a frozen hub to the standby.
-    fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId);
-
-    /// `outage` is the last connection error of a hold, if no app is online.
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>);
-
-    fn handle_room(&mut self, app: &AppId);
-
-    fn handle_link(&mut self, io: &mut Io, app: &AppId);
-
-    /// Ends the calls that name an app, because its name has passed to another principal.
-    fn handle_replaced(&mut self, io: &mut Io, app: &AppId);
-
-    fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>);
-
-    fn handle_part(&mut self, io: &mut Io, id: CallId, payload: Payload, receipt: RunningId);
-
-    fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload);
-
-    fn abort_unawaited(&mut self, io: &mut Io, id: CallId);
-
-    fn handle_terminated(&mut self, io: &mut Io);
-
-    fn handle_settled(
-        &mut self,
-        io: &mut Io,
-        id: CallId,
-        settlement: Settlement,
-        evidence: Evidence,
-    );
-
-    fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)>;
-
-    fn send_held(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused>;
-
-    fn finish_held(&mut self, io: &mut Io, id: CallId, outcome: Outcome);
-
-    fn handle_signal_settled(
-        &mut self,
-        io: &mut Io,
-        signal: (CallId, u64, Option<Token>),
-        failure: Option<Undelivered>,
-        was_sent: bool,
-    );
-}
-
-impl CallerInputs for Caller {
-    fn commands(&mut self) -> &mut Caller {
-        self
-    }
-
-    fn delays_shutdown(&self, io: &Io) -> bool {
+    pub(crate) fn delays_shutdown(&self, io: &Io) -> bool {
         self.has_unconfirmed(io) || self.owes_signals(io)
     }
 
-    fn handle_streams_begun(&mut self, id: CallId) {
+    /// Reports a call's first segment, after which no other worker can run it.
+    pub(crate) fn handle_streams_begun(&mut self, id: CallId) {
         if let Some(call) = self.calls.get_mut(&id) {
             call.streams = call.streams.max(Streams::Begun);
         }
     }
 
-    fn handle_output_complete(&mut self, id: CallId) {
+    /// Reports that a call's handler has succeeded, so that only its response is outstanding.
+    pub(crate) fn handle_output_complete(&mut self, id: CallId) {
         if let Some(call) = self.calls.get_mut(&id) {
             call.streams = Streams::Succeeded;
         }
     }
 
-    fn handle_streams_ended(&mut self, id: CallId) {
-        self.handle_outcome_read(id);
-    }
-
-    fn fail(&mut self, io: &mut Io, id: CallId, error: Answer) {
+    /// Finishes a call with an error that has arisen in this app.
+    pub(crate) fn fail(&mut self, io: &mut Io, id: CallId, error: Answer) {
         self.finish(io, id, Outcome::local_error(error));
     }
 
-    fn advance(&mut self, io: &mut Io) {
+    /// Sends resubmissions and signals. The node's events must have been handled, so that no request is stale.
+    pub(crate) fn advance(&mut self, io: &mut Io) {
         while let Some(worker) = self.due.pop_first() {
             self.send_ready(io, &worker);
             self.due.remove(&worker);
         }
     }
 
-    fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId) {
+    pub(crate) fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId) {
         let Some(calls) = self.by_worker.get_mut(worker) else {
             return;
         };
@@ -135,7 +59,8 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId) {
+    /// A caller that only waits sends nothing, so no ACK timeout would move it from a frozen hub to the standby.
+    pub(crate) fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId) {
         if let Some(calls) = self.by_worker.get_mut(hub) {
             let next = io.after(calls.watch_interval);
             io.set(&mut calls.watch, Timer::Watch(hub.clone()), Some(next));
@@ -145,7 +70,8 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>) {
+    /// `outage` is the last connection error of a hold, if no app is online.
+    pub(crate) fn handle_call_due(&mut self, io: &mut Io, id: CallId, outage: Option<Text>) {
         let Some(call) = self.calls.get(&id) else {
             return;
         };
@@ -160,13 +86,13 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_room(&mut self, app: &AppId) {
+    pub(crate) fn handle_room(&mut self, app: &AppId) {
         if self.by_worker.contains_key(app) {
             self.due.insert(app.clone());
         }
     }
 
-    fn handle_link(&mut self, io: &mut Io, app: &AppId) {
+    pub(crate) fn handle_link(&mut self, io: &mut Io, app: &AppId) {
         for id in self
             .by_worker
             .get(app)
@@ -180,7 +106,8 @@ impl CallerInputs for Caller {
         self.handle_room(app);
     }
 
-    fn handle_replaced(&mut self, io: &mut Io, app: &AppId) {
+    /// Ends the calls that name an app, because its name has passed to another principal.
+    pub(crate) fn handle_replaced(&mut self, io: &mut Io, app: &AppId) {
         for id in self
             .by_worker
             .get(app)
@@ -201,7 +128,13 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_progress(&mut self, io: &mut Io, id: CallId, payload: Payload, missed: Option<u64>) {
+    pub(crate) fn handle_progress(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        payload: Payload,
+        missed: Option<u64>,
+    ) {
         if let Some(call) = self.calls.get_mut(&id) {
             let follows_gap = call.progress_gap == ProgressGap::Unreported;
             if follows_gap {
@@ -219,7 +152,13 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_part(&mut self, io: &mut Io, id: CallId, payload: Payload, receipt: RunningId) {
+    pub(crate) fn handle_part(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        payload: Payload,
+        receipt: RunningId,
+    ) {
         let part = self
             .calls
             .get_mut(&id)
@@ -238,7 +177,7 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload) {
+    pub(crate) fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload) {
         let Some(call) = self.calls.get_mut(&id) else {
             return;
         };
@@ -295,7 +234,7 @@ impl CallerInputs for Caller {
         self.end_if_redundant(io, id);
     }
 
-    fn abort_unawaited(&mut self, io: &mut Io, id: CallId) {
+    pub(crate) fn abort_unawaited(&mut self, io: &mut Io, id: CallId) {
         // The worker would report a second abort as a signal for no job.
         if let Some(call) = self
             .calls
@@ -307,7 +246,7 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_terminated(&mut self, io: &mut Io) {
+    pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
         for id in self.calls.keys().copied().collect::<Vec<_>>() {
             self.finish(io, id, Outcome::Unanswered(Undelivered::Terminated));
         }
@@ -317,21 +256,11 @@ impl CallerInputs for Caller {
         }
     }
 
-    fn handle_settled(
-        &mut self,
-        io: &mut Io,
-        id: CallId,
-        settlement: Settlement,
-        evidence: Evidence,
-    ) {
-        self.settle(io, id, settlement, evidence);
-    }
-
-    fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)> {
+    pub(crate) fn poll_hold_note(&mut self) -> Option<(CallId, HoldNote)> {
         self.hold_notes.pop_front()
     }
 
-    fn send_held(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
+    pub(crate) fn send_held(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
         if let Some(call) = self.calls.get_mut(&id).filter(|it| it.state == State::Held) {
             call.send(io, id)?;
             self.apply(io, id, Input::Send);
@@ -339,21 +268,11 @@ impl CallerInputs for Caller {
         Ok(())
     }
 
-    fn finish_held(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
+    pub(crate) fn finish_held(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
         // The abort of a keyed job waits for the worker.
         let is_waiting = |state| matches!(state, State::Held | State::AwaitingWorker);
         if self.calls.get(&id).is_some_and(|it| is_waiting(it.state)) {
             self.finish(io, id, outcome);
         }
-    }
-
-    fn handle_signal_settled(
-        &mut self,
-        io: &mut Io,
-        signal: (CallId, u64, Option<Token>),
-        failure: Option<Undelivered>,
-        was_sent: bool,
-    ) {
-        self.settle_signal(io, signal, failure, was_sent);
     }
 }

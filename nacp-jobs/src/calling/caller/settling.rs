@@ -5,7 +5,7 @@ use std::time::Duration;
 use nacp_link::{Answered, Settlement, Token, Undelivered};
 
 use super::state::{Handle, Input};
-use super::{Caller, CallerInputs as _, Note, signals};
+use super::{Caller, Note, signals};
 use crate::decision::{Cause, Decision, Delay, Ending, Evidence, Started, decide};
 use crate::effect::Outcome;
 use crate::failure;
@@ -16,7 +16,7 @@ use crate::io::{EVICTION_DELAY, Io};
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 
 impl Caller {
-    pub(super) fn settle(
+    pub(crate) fn handle_settled(
         &mut self,
         io: &mut Io,
         id: CallId,
@@ -170,7 +170,7 @@ impl Caller {
         self.apply(io, id, Input::Recall);
     }
 
-    pub(super) fn settle_signal(
+    pub(crate) fn handle_signal_settled(
         &mut self,
         io: &mut Io,
         (id, sequence, token): (CallId, u64, Option<Token>),

@@ -7,7 +7,7 @@ use nacp_proto::{AppId, MessageId, Text};
 
 use super::queues::Queues;
 use super::terms::{Limit, Terms};
-use crate::calling::caller::CallerInputs;
+use crate::calling::caller::Caller;
 use crate::calling::submission::Made;
 use crate::failure::Failure;
 use crate::ids::CallId;
@@ -128,7 +128,7 @@ impl Entry {
     pub(super) fn send(
         &mut self,
         io: &mut Io,
-        caller: Option<&mut (dyn CallerInputs + 'static)>,
+        caller: Option<&mut Caller>,
         token: Token,
     ) -> Result<(), Refused> {
         match &mut self.kind {

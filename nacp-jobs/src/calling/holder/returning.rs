@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use nacp_link::{Event, Settlement, StreamEnd, Token};
 
-use super::HolderInputs as _;
 use super::entry::{Entry, Kind};
 use super::queues::RETRY;
 use super::terms::Limit;
@@ -27,8 +26,9 @@ const SUBSCRIPTION: Intent = Intent::new(
 );
 
 impl Holder {
+    /// Looks at an event of the node, and gives subscriptions the driver's ids. Returns `true` if the event is the holder's alone.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others end no request")]
-    pub(super) fn handle_event(
+    pub(crate) fn intercept(
         &mut self,
         io: &mut Io,
         event: &mut Event,

@@ -16,7 +16,8 @@ use crate::ids::CallId;
 use crate::io::Io;
 
 impl Holder {
-    pub(super) fn add_call(
+    /// Returns whether the call is held.
+    pub(crate) fn call(
         &mut self,
         io: &mut Io,
         request: &Request,
@@ -34,7 +35,7 @@ impl Holder {
         Ok(is_held)
     }
 
-    pub(super) fn remove_call(&mut self, io: &mut Io, token: Token) {
+    pub(crate) fn cancel_call(&mut self, io: &mut Io, token: Token) {
         if let Some(entry) = self.remove(io, token)
             && let Kind::Call { id: Some(id), .. } = entry.kind
         {
@@ -60,7 +61,7 @@ impl Holder {
         Ok(call)
     }
 
-    pub(super) fn add_subscription(
+    pub(crate) fn subscribe(
         &mut self,
         io: &mut Io,
         to: &AppId,
@@ -93,11 +94,8 @@ impl Holder {
         Ok(stream_of(token))
     }
 
-    pub(super) fn remove_subscription(
-        &mut self,
-        io: &mut Io,
-        stream: StreamId,
-    ) -> Option<StreamId> {
+    /// Stops renewing a subscription. Returns its id on the present link.
+    pub(crate) fn unsubscribe(&mut self, io: &mut Io, stream: StreamId) -> Option<StreamId> {
         let token = *self.streams.get(&stream)?;
         let Kind::Subscription(subscription) = self.remove(io, token)?.kind else {
             return None;
