@@ -11,7 +11,7 @@ mod ending;
 mod table;
 
 pub use ending::is_transient;
-pub(crate) use ending::{Cause, Ending, Evidence, Started};
+pub(crate) use ending::{Cause, Ending, Started};
 
 /// What a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! The node together with the job machines.
 
+mod advancing;
 mod calling;
 mod holding;
 #[cfg(feature = "http")]
@@ -72,17 +73,12 @@ pub struct Endpoint {
     reports_starts: bool,
     is_closing: bool,
     has_terminated: bool,
-    /// The token that is about to settle for a message that was never transmitted.
-    unsent: Option<Token>,
-    /// The same for a request that has not started.
-    unstarted: Option<Token>,
 }
 
 impl Endpoint {
     /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
-        node.report_unsent();
-        node.report_unstarted();
+        node.report_evidence();
         node.tag_users(users::tag);
         let (limits, window) = (config.clone(), config.stream_window);
         Self {
@@ -105,8 +101,6 @@ impl Endpoint {
             reports_starts: false,
             is_closing: false,
             has_terminated: false,
-            unsent: None,
-            unstarted: None,
         }
     }
 

@@ -123,10 +123,6 @@ pub enum Event {
     Report(Report),
     /// The node has terminated. This is the last event.
     Terminated,
-    /// A request or signal was discarded before any transport saw it, so it cannot have been handled. Precedes its
-    /// [`Settled`](Self::Settled). Emitted only after [`Node::report_unsent`](crate::Node::report_unsent), and not when a
-    /// call's own timeout expires.
-    Unsent(Token),
     /// An app has sent a [segment](crate::Node::send_segment) of a stream.
     #[non_exhaustive]
     Segment {
@@ -135,9 +131,6 @@ pub enum Event {
         /// The segment.
         payload: Payload,
     },
-    /// A request has not started and never will, so it may be sent again to any app (specification, 4.9). Precedes its
-    /// [`Settled`](Self::Settled). Emitted only after [`Node::report_unstarted`](crate::Node::report_unstarted).
-    Unstarted(Token),
 }
 
 /// How a send or call ended.
@@ -156,6 +149,23 @@ pub enum Settlement {
     Connected(AppId),
     /// An attempt failed.
     DialFailed(DialError),
+    /// A request or a signal has ended as the inner settlement says, and has provably not started. Only after
+    /// [`Node::report_evidence`](crate::Node::report_evidence).
+    #[doc(hidden)]
+    Unstarted(Evidence, Box<Self>),
+}
+
+/// What proves that a request has not started and never will, so that it may be sent again to any app (specification, 4.9).
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "a request is transmitted or not")]
+pub enum Evidence {
+    /// Nothing: it may have started.
+    None,
+    /// The app has refused it or given it back, or its timeout has withdrawn it.
+    Unstarted,
+    /// It was discarded before any transport saw it.
+    Unsent,
 }
 
 impl Settlement {
@@ -163,8 +173,21 @@ impl Settlement {
     pub const fn undelivered(&self) -> Option<Undelivered> {
         match self {
             Self::Undelivered(reason) | Self::Unanswered(reason) => Some(*reason),
+            Self::Unstarted(_, settlement) => settlement.undelivered(),
             Self::Delivered | Self::Answered(_) | Self::Connected(_) | Self::DialFailed(_) => None,
         }
+    }
+
+    /// Returns the evidence, and leaves the settlement that it was about.
+    #[doc(hidden)]
+    #[inline]
+    pub fn take_evidence(&mut self) -> Evidence {
+        let Self::Unstarted(evidence, settlement) = self else {
+            return Evidence::None;
+        };
+        let evidence = *evidence;
+        *self = std::mem::replace(settlement, Self::Delivered);
+        evidence
     }
 }
 

@@ -149,6 +149,8 @@ pub use config::{Admittance, Config, ConfigError, OverflowPolicy};
 #[doc(hidden)]
 pub use consumer::Consumer;
 pub use dial_error::DialError;
+#[doc(hidden)]
+pub use event::Evidence;
 pub use event::{Answered, Authorize, Event, Requested, Settlement, StreamEnd, Verdict};
 #[doc(hidden)]
 pub use exposure::{feeds_back, hears_requests};

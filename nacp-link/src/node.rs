@@ -196,16 +196,10 @@ impl Node {
         }
     }
 
-    /// Enables [`Event::Unsent`].
+    /// Enables [`Settlement::Unstarted`](crate::Settlement::Unstarted).
     #[doc(hidden)]
-    pub const fn report_unsent(&mut self) {
-        self.out.reports_unsent = true;
-    }
-
-    /// Enables [`Event::Unstarted`].
-    #[doc(hidden)]
-    pub const fn report_unstarted(&mut self) {
-        self.out.reports_unstarted = true;
+    pub const fn report_evidence(&mut self) {
+        self.out.reports_evidence = true;
     }
 
     /// Returns whether a policy authenticates registers.

@@ -65,8 +65,7 @@ pub(crate) struct Out {
     interest: Interest,
     warnings: WarningLimit,
     is_terminating: bool,
-    pub(crate) reports_unsent: bool,
-    pub(crate) reports_unstarted: bool,
+    pub(crate) reports_evidence: bool,
     /// The extension level that the node announces.
     pub(crate) wire: WireLevel,
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
@@ -109,8 +108,7 @@ impl Out {
             interest: Interest::NONE,
             warnings: WarningLimit::new(epoch.0),
             is_terminating: false,
-            reports_unsent: false,
-            reports_unstarted: false,
+            reports_evidence: false,
             wire: WireLevel::NATIVE,
             refuses_calls: false,
             arena: Arena::default(),

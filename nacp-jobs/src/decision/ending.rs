@@ -1,6 +1,6 @@
 //! How a request has ended: the only place where the machines that send requests classify an error.
 
-use nacp_link::{ANSWER_LOST, Settlement, Undelivered, is_handed_back};
+use nacp_link::{ANSWER_LOST, Evidence, Settlement, Undelivered, is_handed_back};
 use nacp_proto::{Outcome as Verdict, Payload};
 
 use crate::effect::Outcome;
@@ -18,16 +18,6 @@ pub(crate) enum Started {
     No,
     Maybe,
     Yes,
-}
-
-/// What the link has reported about a request, just before its settlement (specification, 4.9.4).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Evidence {
-    None,
-    /// It was transmitted, but only to a session that has refused it or given it back.
-    Unstarted,
-    /// It was never transmitted.
-    Unsent,
 }
 
 /// Why a request has ended. The order matters: no response, then `Succeeded`, then the error responses.

@@ -278,7 +278,7 @@ impl Endpoint {
         clippy::wildcard_enum_match_arm,
         reason = "the others change no stream"
     )]
-    pub(super) fn route_to_streams(&mut self, now: Instant, event: &Event) -> bool {
+    pub(super) fn streams_take(&mut self, now: Instant, event: &Event) -> bool {
         self.io.now = self.io.now.max(now);
         match event {
             Event::Segment { from, payload, .. } => {
@@ -313,15 +313,15 @@ impl Endpoint {
         matches!(event, Event::Segment { .. } | Event::Settled { .. })
     }
 
-    /// Shows an effect of the job machines to the streams. Returns `false` if it is not for the driver.
-    pub(super) fn show_streams(&mut self, effect: &Effect) -> bool {
+    /// Shows an effect of the job machines to the streams. Returns `true` if it concerns nothing else.
+    pub(super) fn streams_take_effect(&mut self, effect: &Effect) -> bool {
         if let Effect::Node(Event::Settled { token, settlement }) = effect
             && let Some(&Purpose::StreamPart(run)) = self.io.purpose(*token)
         {
             self.io.take(*token);
             self.streams(self.io.now)
                 .handle_part_settled(run, settlement.undelivered());
-            return false;
+            return true;
         }
         if let Effect::Start(start) = effect
             && let Some(streaming) = self.worker.streaming(start.handler)
@@ -338,7 +338,7 @@ impl Endpoint {
         if let Some(streams) = LazyLock::get_mut(&mut self.streams) {
             self.has_stream_work |= streams.observe(&mut self.io, effect).is_some();
         }
-        true
+        false
     }
 
     pub(super) fn advance_streams(&mut self, now: Instant) {

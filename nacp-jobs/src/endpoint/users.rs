@@ -26,20 +26,21 @@ impl Endpoint {
         node.respond(now, request, answer, token);
     }
 
-    /// Routes an event as the user that has caused it, even if its link has been dropped since. Refuses a request without a user.
-    pub(super) fn route_as_sender(&mut self, event: Event) {
+    /// Has the machines act as the user that has caused an event, even if its link has been dropped since. Refuses a request
+    /// without a user, and then returns `false`.
+    pub(super) fn act_as_sender(&mut self, event: &Event) -> bool {
         let node = &mut self.io.node;
-        if let Event::Request(request) = &event
+        if let Event::Request(request) = event
             && request.from != *node.app_id()
             && node.requesting_user(&request.running).is_none()
         {
-            return self.io.respond(&request.running, failure::forbidden());
+            self.io.respond(&request.running, failure::forbidden());
+            return false;
         }
-        if let Event::Request(Requested { running, .. }) | Event::Signal { running, .. } = &event {
+        if let Event::Request(Requested { running, .. }) | Event::Signal { running, .. } = event {
             node.act_as(node.departed_caller(running));
         }
-        self.route_to_machines(event);
-        self.io.node.act_as(None);
+        true
     }
 }
 

@@ -19,7 +19,7 @@ use super::flush::Flush;
 use crate::ids::sorted_ids;
 use crate::out::Out;
 use crate::record::Record;
-use crate::{Answered, Event, Settlement, StreamEnd, Token, Undelivered};
+use crate::{Answered, Event, Evidence, Settlement, StreamEnd, Token, Undelivered};
 use abandoned::Abandoned;
 use deadlines::Deadlines;
 use streams::Streams;
@@ -116,9 +116,7 @@ impl Calls {
         response: Response,
         out: &mut Out,
     ) {
-        if !response.outcome.is_ok() {
-            call.report_if_unavailable(&response, out);
-        }
+        let evidence = call.evidence_of(&response);
         let mut missed = None;
         match call.kind {
             CallKind::Job(items) => missed = items.finish(response.seq),
@@ -130,9 +128,10 @@ impl Calls {
             | CallKind::Status
             | CallKind::Part(_) => {}
         }
-        out.settle(
+        out.settle_with(
             call.token,
             Settlement::Answered(Answered { response, missed }),
+            evidence,
         );
     }
 
@@ -237,22 +236,29 @@ impl Calls {
         reason: Undelivered,
         out: &mut Out,
     ) {
-        if record.submitted_at.is_none() {
-            self.report_unstarted(&record.id, out);
+        let can_start = matches!(
+            record.message_type,
+            MessageType::Request | MessageType::Signal
+        );
+        let evidence = match can_start && record.submitted_at.is_none() {
+            true => Evidence::Unsent,
+            false => Evidence::None,
+        };
+        self.fail_with(cx, record, reason, evidence, out);
+    }
+
+    pub(super) fn fail_with(
+        &mut self,
+        cx: &Context,
+        record: Record,
+        reason: Undelivered,
+        evidence: Evidence,
+        out: &mut Out,
+    ) {
+        let call = self.end(cx, &record.id, reason, out);
+        for token in [record.token, call] {
+            out.settle_with(token, Settlement::Undelivered(out.reason(reason)), evidence);
         }
-        let token = self.end(cx, &record.id, reason, out);
-        if out.reports_unsent
-            && record.submitted_at.is_none()
-            && matches!(
-                record.message_type,
-                MessageType::Request | MessageType::Signal
-            )
-            && let Some(token) = token.or(record.token)
-        {
-            out.tell(Event::Unsent(token));
-        }
-        out.undelivered(record.token, reason);
-        out.undelivered(token, reason);
     }
 
     pub(super) fn fail_all(

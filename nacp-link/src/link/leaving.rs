@@ -14,7 +14,7 @@ use crate::farewell::{ENVELOPE, Farewell};
 use crate::out::{self, Out};
 use crate::peer::{Peer, is_within};
 use crate::report::Reason;
-use crate::{Cause, Leftovers, Undelivered};
+use crate::{Cause, Evidence, Leftovers, Settlement, Undelivered};
 
 /// A gateway may lose the unregister, and its ACK timeout ends the link without a replay.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -101,14 +101,21 @@ impl Link {
     /// Settles the requests that the app's unregister has given back. They precede their signals, which can then move with them.
     pub(super) fn give_back(&mut self, reason: Undelivered, out: &mut Out) {
         for id in self.calls.given_back(out) {
-            // `fail` reports those that were never transmitted.
-            if !self.outbound.is_unsent(&id) {
-                self.calls.report_unstarted(&id, out);
-            }
-            match self.outbound.remove(&id) {
-                Some(record) => self.calls.fail(&self.cx, record, reason, out),
-                None => self.calls.reject(&self.cx, &id, reason, out),
-            }
+            let Some(record) = self.outbound.remove(&id) else {
+                let token = self.calls.end(&self.cx, &id, reason, out);
+                out.settle_with(
+                    token,
+                    Settlement::Unanswered(out.reason(reason)),
+                    Evidence::Unstarted,
+                );
+                continue;
+            };
+            let evidence = match record.submitted_at {
+                Some(_) => Evidence::Unstarted,
+                None => Evidence::Unsent,
+            };
+            self.calls
+                .fail_with(&self.cx, record, reason, evidence, out);
         }
     }
 

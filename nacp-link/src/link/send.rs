@@ -11,7 +11,7 @@ use crate::out::Out;
 use crate::record::Repeat;
 use crate::report::Reason;
 use crate::request::opens_streams;
-use crate::{Refused, Request, StreamEnd, Token, Undelivered};
+use crate::{Evidence, Refused, Request, Settlement, StreamEnd, Token, Undelivered};
 
 impl Link {
     /// Queues a message, and registers the waiter for its response.
@@ -198,14 +198,19 @@ impl Link {
             return out.touch(self.cx.key);
         }
         let is_acknowledged = !self.outbound.holds(&id);
-        if self.outbound.cancel(&id) {
-            self.calls.report_unstarted(&id, out);
-        }
+        let evidence = match self.outbound.cancel(&id) {
+            true => self.calls.evidence_if_movable(&id),
+            false => Evidence::None,
+        };
         let token = self.calls.end(&self.cx, &id, Undelivered::Timeout, out);
         if is_acknowledged {
             out.unanswered(token, Undelivered::Timeout);
         } else {
-            out.undelivered(token, Undelivered::Timeout);
+            out.settle_with(
+                token,
+                Settlement::Undelivered(out.reason(Undelivered::Timeout)),
+                evidence,
+            );
         }
         out.touch(self.cx.key);
     }

@@ -1,7 +1,7 @@
 //! The events that end a send, a handler or a stream.
 
 use super::Out;
-use crate::{Event, RunningId, Settlement, StreamEnd, StreamId, Token, Undelivered};
+use crate::{Event, Evidence, RunningId, Settlement, StreamEnd, StreamId, Token, Undelivered};
 
 impl Out {
     #[inline]
@@ -9,6 +9,19 @@ impl Out {
         if let Some(token) = token {
             self.tell(Event::Settled { token, settlement });
         }
+    }
+
+    #[inline]
+    pub(crate) fn settle_with(
+        &mut self,
+        token: Option<Token>,
+        mut settlement: Settlement,
+        evidence: Evidence,
+    ) {
+        if evidence != Evidence::None && self.reports_evidence {
+            settlement = Settlement::Unstarted(evidence, Box::new(settlement));
+        }
+        self.settle(token, settlement);
     }
 
     #[inline]
@@ -42,7 +55,7 @@ impl Out {
     }
 
     /// During termination, every failure is attributed to it.
-    const fn reason(&self, reason: Undelivered) -> Undelivered {
+    pub(crate) const fn reason(&self, reason: Undelivered) -> Undelivered {
         if self.is_terminating {
             Undelivered::Terminated
         } else {

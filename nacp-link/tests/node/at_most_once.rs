@@ -1,6 +1,6 @@
 //! Requests that must not start in two instances or sessions (specification, 11.3).
 
-use nacp_link::{Event, OverflowPolicy, Settlement, Token, Undelivered};
+use nacp_link::{OverflowPolicy, Settlement, Token, Undelivered};
 use nacp_proto::{Body, MessageId, Payload, PeerInfo, Response, Signal};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, Intake, World, app, quiet, secs};
 use serde_json::json;
@@ -11,16 +11,12 @@ const SENTINEL: &str = "subscribe nacp:sentinel:";
 
 fn world() -> World {
     let mut world = World::with([quiet("b")]);
-    world.node(0).report_unstarted();
+    world.node(0).report_evidence();
     world
 }
 
 fn unstarted(world: &World) -> Vec<Token> {
-    let events = world.sites[0].events.iter();
-    let tokens = events.filter_map(|(_, event)| match event {
-        Event::Unstarted(token) => Some(*token),
-        _ => None,
-    });
+    let tokens = world.sites[0].unstarted.iter().map(|(token, _)| *token);
     tokens.collect()
 }
 

@@ -1,6 +1,6 @@
 //! Which limit applies, and what is counted and reported (specification, sections 6 and 13).
 
-use nacp_link::{Config, Event, MessageReport, Reason, Request};
+use nacp_link::{Config, MessageReport, Reason, Request};
 use nacp_proto::{Decl, Entry, Headers, Payload, RequestKind};
 use nacp_test_support::link::{ACCEPTOR, Intake, World, app, quiet, secs};
 
@@ -123,7 +123,7 @@ fn the_default_memory_limit_fits_the_address_space() {
 #[test]
 fn only_messages_that_never_left_are_reported_unsent() {
     let mut world = World::with([quiet("a"), quiet("b")]);
-    world.node(0).report_unsent();
+    world.node(0).report_evidence();
     let wire = world.link(0, 1);
     world.swallow(wire);
     world.request(0, "b", "sent");
@@ -131,9 +131,8 @@ fn only_messages_that_never_left_are_reported_unsent() {
     world.cut(wire);
     let queued = [world.request(0, "b", "r1"), world.signal(0, "b", "m1")];
     world.advance_to(secs(120));
-    let events = world.sites[0].events.iter().map(|(_, event)| event.clone());
-    let unsent = events.filter(|event| matches!(event, Event::Unsent(_)));
-    assert_eq!(unsent.collect::<Vec<_>>(), queued.map(Event::Unsent));
+    let unsent = queued.map(|token| (token, nacp_link::Evidence::Unsent));
+    assert_eq!(world.sites[0].unstarted, unsent);
 }
 
 #[test]

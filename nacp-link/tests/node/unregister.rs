@@ -42,11 +42,7 @@ fn refuse(world: &mut World, hand: &Hand, request: MessageId, why: &str, details
 }
 
 fn unstarted(world: &World) -> Vec<Token> {
-    let events = world.sites[0].events.iter();
-    let tokens = events.filter_map(|(_, event)| match event {
-        Event::Unstarted(token) => Some(*token),
-        _ => None,
-    });
+    let tokens = world.sites[0].unstarted.iter().map(|(token, _)| *token);
     tokens.collect()
 }
 

@@ -167,11 +167,7 @@ impl State {
             // An ability's caller has no reader for progress or parts.
             Event::Process { .. } | Event::Told { .. } => {}
             // Only the endpoint's machines use these.
-            Event::Signal { .. }
-            | Event::Elsewhere(_)
-            | Event::Unsent(_)
-            | Event::Unstarted(_)
-            | Event::Segment { .. } => {}
+            Event::Signal { .. } | Event::Elsewhere(_) | Event::Segment { .. } => {}
             _ => warn_of_unknown("an event of nacp-link"),
         }
     }

@@ -1,12 +1,12 @@
 //! What a call knows about the end of its request, beyond what the link reports.
 
-use nacp_link::{Answer, Answered, Settlement};
+use nacp_link::{Answer, Answered, Evidence, Settlement};
 use nacp_proto::{MessageId, Outcome as Verdict, Response};
 
 use super::Note;
 use super::call::{Call, Form, ProgressGap};
 use super::state::{Stage, State, Streams};
-use crate::decision::{Cause, Ending, Evidence, Intent, Kind, Repeat, Routing, Started};
+use crate::decision::{Cause, Ending, Intent, Kind, Repeat, Routing, Started};
 use crate::effect::Outcome;
 use crate::failure::{self, Failure};
 use crate::io::Io;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use nacp_link::{Answered, Settlement, Token, Undelivered};
+use nacp_link::{Answered, Evidence, Settlement, Token, Undelivered};
 
 use super::state::{Handle, Input};
 use super::{Caller, Note, signals};
-use crate::decision::{Cause, Decision, Delay, Ending, Evidence, Started, decide};
+use crate::decision::{Cause, Decision, Delay, Ending, Started, decide};
 use crate::effect::Outcome;
 use crate::failure;
 use crate::ids::CallId;

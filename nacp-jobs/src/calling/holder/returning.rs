@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nacp_link::{Event, Settlement, StreamEnd, Token};
+use nacp_link::{Event, Evidence, Settlement, StreamEnd, Token};
 
 use super::entry::{Entry, Kind};
 use super::queues::RETRY;
@@ -10,7 +10,7 @@ use super::terms::Limit;
 use super::{Holder, stream_of};
 use crate::calling::caller::HoldNote;
 use crate::decision;
-use crate::decision::{Decision, Delay, Ending, Evidence, Intent, Repeat, Routing, decide};
+use crate::decision::{Decision, Delay, Ending, Intent, Repeat, Routing, decide};
 use crate::effect::Effect;
 use crate::ids::CallId;
 use crate::io::{Io, backoff, result_of};
@@ -28,20 +28,14 @@ const SUBSCRIPTION: Intent = Intent::new(
 impl Holder {
     /// Looks at an event of the node, and gives subscriptions the driver's ids. Returns `true` if the event is the holder's alone.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others end no request")]
-    pub(crate) fn intercept(
-        &mut self,
-        io: &mut Io,
-        event: &mut Event,
-        unstarted: Option<Token>,
-    ) -> bool {
+    pub(crate) fn intercept(&mut self, io: &mut Io, event: &mut Event, evidence: Evidence) -> bool {
         match event {
             Event::Settled { token, settlement } if Io::is_internal(*token) => {
                 self.handle_subscribed(io, *token, settlement)
             }
             Event::Settled { token, settlement } => {
-                if unstarted == Some(*token)
-                    && let Decision::Hold(delay) =
-                        decide(CALL, Ending::of(settlement, Evidence::Unstarted))
+                if evidence != Evidence::None
+                    && let Decision::Hold(delay) = decide(CALL, Ending::of(settlement, evidence))
                 {
                     return self.take_back(io, *token, settlement.clone(), delay);
                 }

@@ -5,32 +5,26 @@
 use nacp_proto::{MessageId, Response};
 
 use super::{Calls, Waiter};
+use crate::Evidence;
 use crate::answer::is_unavailable;
 use crate::ids::sorted_ids;
 use crate::out::Out;
-use crate::{Event, Token};
 
 impl Waiter {
-    /// Returns the token to report if the app's present session has not started this request.
-    fn movable_token(&self, out: &Out) -> Option<Token> {
-        self.token
-            .filter(|_| self.is_movable && out.reports_unstarted)
-    }
-
-    pub(super) fn report_if_unavailable(&self, refusal: &Response, out: &mut Out) {
-        if let Some(token) = self.movable_token(out)
-            && is_unavailable(refusal)
-        {
-            out.tell(Event::Unstarted(token));
+    pub(super) fn evidence_of(&self, response: &Response) -> Evidence {
+        match self.is_movable && !response.outcome.is_ok() && is_unavailable(response) {
+            true => Evidence::Unstarted,
+            false => Evidence::None,
         }
     }
 }
 
 impl Calls {
-    /// Reports a request that is about to settle, and that the app's present session has not started.
-    pub(crate) fn report_unstarted(&self, id: &MessageId, out: &mut Out) {
-        if let Some(token) = self.waiting.get(id).and_then(|it| it.movable_token(out)) {
-            out.tell(Event::Unstarted(token));
+    /// Returns the evidence for a request that the app's present session has not started. An earlier session may have.
+    pub(crate) fn evidence_if_movable(&self, id: &MessageId) -> Evidence {
+        match self.waiting.get(id).is_some_and(|call| call.is_movable) {
+            true => Evidence::Unstarted,
+            false => Evidence::None,
         }
     }
 
@@ -53,7 +47,7 @@ impl Calls {
     pub(crate) fn given_back(&self, out: &Out) -> Vec<MessageId> {
         let is_listed = self.ending.as_ref().is_some_and(|it| it.has_listed_started);
         sorted_ids(&self.waiting, |_, call| {
-            is_listed && call.movable_token(out).is_some()
+            is_listed && out.reports_evidence && call.is_movable && call.token.is_some()
         })
     }
 }

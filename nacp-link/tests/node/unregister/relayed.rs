@@ -8,7 +8,7 @@ use super::*;
 /// The hand is the node's gateway, and speaks as `z`, which has introduced itself.
 fn half_open() -> (World, Hand) {
     let mut world = World::with([quiet("a")]);
-    world.node(0).report_unstarted();
+    world.node(0).report_evidence();
     let mut z = world.chosen(0, "g", true);
     (z.app, z.is_gateway) = (app("z"), false);
     introduce(&mut world, &z);
@@ -318,7 +318,7 @@ fn a_request_that_was_given_back_is_older_than_the_next_link() {
 #[test]
 fn a_late_copy_of_a_refused_request_does_not_start_behind_an_older_open_one() {
     let mut world = World::with([quiet("a"), quiet("z"), quiet("g").is_gateway(true)]);
-    world.node(0).report_unstarted();
+    world.node(0).report_evidence();
     let wire = world.link(0, 2);
     let mut old = world.native(2, "z");
     old.node = app("a");

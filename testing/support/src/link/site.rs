@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use nacp_link::{
-    Answer, DialId, Event, LinkChange, LinkState, MessageReport, Node, PeerId, Report, RunningId,
-    Settlement, StreamId, SubscriptionId, Token, Transmit, Verdict,
+    Answer, DialId, Event, Evidence, LinkChange, LinkState, MessageReport, Node, PeerId, Report,
+    RunningId, Settlement, StreamId, SubscriptionId, Token, Transmit, Verdict,
 };
 use nacp_proto::{AppId, Body, Close, Lane, MessageId, Signal, Text};
 
@@ -42,6 +42,8 @@ pub struct Site {
     pub settled: HashMap<Token, (Duration, Settlement)>,
     /// Tokens in the order in which they settled.
     pub order: Vec<Token>,
+    /// Those that settled with evidence that they have not started.
+    pub unstarted: Vec<(Token, Evidence)>,
     /// Requests, signals and process items for the user, by their labels, in order.
     pub handled: Vec<String>,
     /// Requests not yet answered by the test, by their labels.
@@ -81,6 +83,7 @@ impl Site {
             reports: Vec::new(),
             settled: HashMap::new(),
             order: Vec::new(),
+            unstarted: Vec::new(),
             handled: Vec::new(),
             running: HashMap::new(),
             listeners: Vec::new(),
@@ -132,7 +135,12 @@ impl Site {
         match &event {
             Event::Dial(dial) => self.dials.push_back(*dial),
             Event::Settled { token, settlement } => {
-                return self.settle(at, *token, settlement.clone());
+                let mut settlement = settlement.clone();
+                match settlement.take_evidence() {
+                    Evidence::None => {}
+                    evidence => self.unstarted.push((*token, evidence)),
+                }
+                return self.settle(at, *token, settlement);
             }
             Event::Room(app) => return self.retry(at, now, app),
             Event::Report(report) => {
