@@ -1,7 +1,5 @@
 //! A hub's store before the app runs: taking it over, checking its owner and loading it.
 
-pub(crate) mod running;
-
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;

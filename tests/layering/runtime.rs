@@ -37,9 +37,6 @@ const ORDER: &[&str] = &[
     "start",
 ];
 
-/// It has the tasks that a hub's effects start, which makes it a part of the driver.
-const RUNNING_HUB: &str = "hub/running.rs";
-
 #[test]
 fn the_runtimes_modules_use_only_those_below_them() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("nacp-runtime/src");
@@ -84,10 +81,7 @@ fn read_all(folder: &Path, prefix: &str, files: &mut Vec<(String, String)>) {
 }
 
 fn module_of(file: &str) -> &str {
-    match file {
-        RUNNING_HUB => "driver",
-        _ => file.split(['/', '.']).next().unwrap(),
-    }
+    file.split(['/', '.']).next().unwrap()
 }
 
 fn rank(module: &str) -> usize {

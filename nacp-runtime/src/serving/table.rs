@@ -65,6 +65,7 @@ impl<H> Handlers<H> {
     }
 
     /// Declares a hub's jobs, in place of its earlier ones, so that no handler can take their names.
+    #[cfg(feature = "hub")]
     pub(crate) fn reserve(&mut self, jobs: impl Iterator<Item = Entry>) {
         let earlier = std::mem::take(&mut self.reserved);
         self.decl.events.retain(|job| !earlier.contains(&job.name));
