@@ -250,6 +250,7 @@ impl<'a> Input<'a> {
 }
 
 /// Replaces each text that spells a UUID or an address with serde's binary form of that, which Rust has sent up to 0.2.7.
+/// Returns `None` if there is no such text.
 fn with_binary_forms(cbor: &[u8]) -> Option<Vec<u8>> {
     let (mut input, mut out) = (Input(cbor, Equality::Exact), Vec::new());
     while let start @ [_, ..] = input.0 {
@@ -263,10 +264,11 @@ fn with_binary_forms(cbor: &[u8]) -> Option<Vec<u8>> {
         let unchanged = &start[..start.len() - input.0.len()];
         out.extend_from_slice(binary.as_ref().map_or(unchanged, Payload::as_cbor));
     }
-    Some(out)
+    (out != cbor).then_some(out)
 }
 
 fn binary_form(text: &str) -> Option<Payload> {
+    // Capitals count here, unlike in a digest: a program may have parsed them, and sent the bytes.
     if let Ok(uuid) = text.parse::<Hyphenated>() {
         return Some(Payload::byte_string(Vec::from(
             uuid.into_uuid().into_bytes(),
