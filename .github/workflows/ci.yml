@@ -58,4 +58,5 @@ jobs:
       - run: cargo run -p nacp-cli -- demo
       - run: cargo test --workspace
       - run: cargo test --workspace --test cli --test service --test compat --test compat_cli --test layering --test pages
+      - run: cargo test --workspace --test deployed --test guide --test hub --test jobs --test reconnects --test users
       - run: cargo test --workspace --config .ci/optimize.toml --lib -- --ignored
