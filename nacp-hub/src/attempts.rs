@@ -6,9 +6,9 @@ mod reservations;
 mod starts;
 mod workers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use nacp_jobs::ids::JobId;
+use nacp_jobs::ids::{IdSet, JobId};
 use nacp_proto::{AppId, Text};
 
 use crate::job::blame::Company;
@@ -28,7 +28,7 @@ pub(crate) struct Attempts {
     /// Each is also listed by its worker.
     current: BTreeMap<JobId, Box<Attempt>>,
     /// Those that an earlier run of the hub has reserved, and may not have sent.
-    pub(crate) unconfirmed: BTreeSet<JobId>,
+    pub(crate) unconfirmed: IdSet<JobId>,
     pub(crate) starts: Starts,
     pub(crate) reservations: Reservations,
     pub(crate) workers: Workers,
@@ -82,9 +82,9 @@ impl Attempts {
             .workers
             .get(app)
             .into_iter()
-            .flat_map(|it| &it.attempts);
-        jobs.filter(|id| is_wanted(**id))
-            .filter_map(|id| Some(self.get(*id)?.key.clone()))
+            .flat_map(|it| it.attempts.iter());
+        jobs.filter(|id| is_wanted(*id))
+            .filter_map(|id| Some(self.get(id)?.key.clone()))
             .collect()
     }
 
@@ -124,12 +124,12 @@ impl Attempts {
     /// Decides which attempt, if any, is alone to blame if this worker turns out to be lost. Attempts are lost one by one, so
     /// the decision stands until the worker confirms that it has them.
     pub(crate) fn weigh_suspects(&mut self, app: &AppId, is_sent: impl Fn(JobId) -> bool) {
-        let mut ids = self.workers.attempts_of(app);
-        ids.retain(|id| is_sent(*id));
-        let attempts = ids.iter().filter_map(|id| self.current.get(id));
+        let ids = self.workers.attempts_of(app).into_iter();
+        let ids: IdSet<_> = ids.filter(|id| is_sent(*id)).collect();
+        let attempts = ids.iter().filter_map(|id| self.current.get(&id));
         let suspects = attempts.filter(|attempt| attempt.is_suspect).count();
-        for id in &ids {
-            let Some(attempt) = self.current.get_mut(id) else {
+        for id in ids.iter() {
+            let Some(attempt) = self.current.get_mut(&id) else {
                 continue;
             };
             attempt.company.get_or_insert(match ids.len() {

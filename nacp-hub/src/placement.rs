@@ -9,12 +9,10 @@ mod sending;
 mod starting;
 mod stopping;
 
-use std::collections::BTreeSet;
-
 use hashbrown::HashMap;
 use nacp_jobs::Mailbox;
 use nacp_jobs::WorkerInfo;
-use nacp_jobs::ids::JobId;
+use nacp_jobs::ids::{IdSet, JobId};
 use nacp_jobs::io::Io;
 use nacp_jobs::wire::Held;
 use nacp_proto::{AppId, Text};
@@ -67,7 +65,7 @@ impl Placement {
         self.attempts.get(id)
     }
 
-    pub(crate) fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
+    pub(crate) fn attempts_of(&self, app: &AppId) -> IdSet<JobId> {
         self.attempts.workers.attempts_of(app)
     }
 
@@ -122,7 +120,7 @@ impl Placement {
             .attempts
             .unconfirmed
             .iter()
-            .filter_map(|id| ledger.job(*id));
+            .filter_map(|id| ledger.job(id));
         let own = unconfirmed.filter(|job| job.record.name == name);
         for attempt in own.filter_map(|job| job.record.current_attempt()) {
             for worker in workers.iter_mut().filter(|it| it.app == attempt.worker) {

@@ -1,12 +1,32 @@
 //! Local identifiers. They come from one counter, so they sort by age and are never reused.
 
+mod set;
+
 use nacp_proto::Text;
+
+pub use set::IdSet;
+
+pub trait Id: Copy + std::fmt::Debug {
+    fn from_number(number: u64) -> Self;
+
+    fn number(self) -> u64;
+}
 
 macro_rules! ids {
     ($($(#[$doc:meta])+ $vis:vis $name:ident;)+) => {$(
         $(#[$doc])+
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         $vis struct $name(#[doc(hidden)] pub u64);
+
+        impl Id for $name {
+            fn from_number(number: u64) -> Self {
+                Self(number)
+            }
+
+            fn number(self) -> u64 {
+                self.0
+            }
+        }
     )+};
 }
 

@@ -6,7 +6,7 @@ mod loopback;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use nacp_link::{
     Answer, Event, LinkState, Node, Refused, Request, RunningId, Settlement, Token, Undelivered,
 };
@@ -136,7 +136,7 @@ pub struct Io {
     /// Set at a hub.
     loopback: Option<Box<Loopback>>,
     last_id: u64,
-    denied_offers: BTreeSet<(AppId, Text)>,
+    denied_offers: HashSet<(AppId, Text)>,
 }
 
 impl Io {
@@ -152,7 +152,7 @@ impl Io {
             purposes: HashMap::new(),
             loopback: None,
             last_id: 0,
-            denied_offers: BTreeSet::new(),
+            denied_offers: HashSet::new(),
         }
     }
 

@@ -33,9 +33,9 @@ mod table;
 mod transition;
 mod vacancies;
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use hashbrown::HashMap;
 use nacp_link::{Answer, LinkState, RunningId, Settlement};
 use nacp_proto::AppId;
 
@@ -79,7 +79,7 @@ pub(crate) struct Worker {
     has_earlier_scopes: bool,
     outcomes: Outcomes,
     /// The deletions that wait for their commit, with their responses.
-    deletions: BTreeMap<JobId, (Operator, Answer)>,
+    deletions: HashMap<JobId, (Operator, Answer)>,
     store: Store,
 }
 
@@ -98,7 +98,7 @@ impl Worker {
             hubs: Hubs::default(),
             has_earlier_scopes: false,
             outcomes: Outcomes::new(&config, now),
-            deletions: BTreeMap::new(),
+            deletions: HashMap::new(),
             store: Store::default(),
         }
     }

@@ -1,7 +1,8 @@
 //! Holds each attempt until its number is committed, and keeps the attempts of one name in order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use hashbrown::HashMap;
 use nacp_jobs::ids::JobId;
 use nacp_proto::Text;
 
@@ -14,7 +15,7 @@ pub(crate) struct Starts {
     issued: Mark,
     committed: Mark,
     /// What the latest attempt of each name has had to wait for.
-    latest: BTreeMap<Text, Mark>,
+    latest: HashMap<Text, Mark>,
     /// With the attempt number.
     waiting: BTreeSet<(Mark, JobId, u32)>,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use nacp_jobs::ids::JobId;
+use nacp_jobs::ids::{IdSet, JobId};
 use nacp_jobs::io::{Io, Outstanding};
 use nacp_jobs::wire::RESEND_DELAY;
 use nacp_proto::{AppId, Text};
@@ -48,9 +48,9 @@ pub(crate) struct Worker {
     pub(crate) release: Vec<Text>,
     /// The keys in its last list that were not current.
     pub(crate) stale: BTreeSet<Text>,
-    pub(crate) attempts: BTreeSet<JobId>,
+    pub(crate) attempts: IdSet<JobId>,
     /// The attempts with a request or a signal to send.
-    pub(crate) ready: BTreeSet<JobId>,
+    pub(crate) ready: IdSet<JobId>,
 }
 
 impl Worker {
@@ -147,7 +147,7 @@ impl Workers {
         self.changed.pop_first()
     }
 
-    pub(crate) fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
+    pub(crate) fn attempts_of(&self, app: &AppId) -> IdSet<JobId> {
         let worker = self.all.get(app);
         worker
             .map(|worker| worker.attempts.clone())

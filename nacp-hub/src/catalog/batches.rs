@@ -4,6 +4,7 @@ mod remembering;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hashbrown::{HashMap, HashSet};
 use nacp_jobs::JobStage;
 use nacp_jobs::ids::JobId;
 use nacp_jobs::owner::scope;
@@ -72,7 +73,7 @@ pub(crate) struct Batches {
     by_age: BTreeMap<(Text, u64), Group>,
     last_age: u64,
     /// The unfinished jobs that wait, by their order. Only the first is ever looked at, so the others cost nothing.
-    waiting: BTreeMap<Scoped, BTreeSet<(u64, JobId)>>,
+    waiting: HashMap<Scoped, BTreeSet<(u64, JobId)>>,
     /// The jobs whose wait has ended. One that fails stays here until that is committed.
     released: BTreeSet<(Scoped, JobId)>,
     /// How many jobs wait, or would after a retry.
@@ -82,7 +83,7 @@ pub(crate) struct Batches {
     losses: u64,
     keys: usize,
     /// The existing jobs that have joined a batch with losses, until that is committed.
-    joining: BTreeSet<(JobId, Text)>,
+    joining: HashSet<(JobId, Text)>,
     /// Those whose losses are not as stored.
     unsaved: BTreeSet<Group>,
     /// Those submitted without jobs, by their expiry.

@@ -1,9 +1,7 @@
 //! Finds workers, and checks that they are alive (specification, 16.2).
 
-use std::collections::BTreeSet;
-
 use nacp_jobs::failure::{self, Failure};
-use nacp_jobs::ids::{JobId, is_key};
+use nacp_jobs::ids::{IdSet, JobId, is_key};
 use nacp_jobs::io::{Io, result_of};
 use nacp_jobs::wire::{self, Held, Lease, Leased};
 use nacp_jobs::{Directory, return_time};
@@ -261,13 +259,13 @@ impl Placement {
         ledger: &Ledger,
         app: &AppId,
         mut held: Vec<Held>,
-    ) -> (Vec<Text>, BTreeSet<JobId>) {
+    ) -> (Vec<Text>, IdSet<JobId>) {
         held.retain(|held| is_key(&held.key) && self.attempts.find(app, &held.key).is_none());
         held.truncate(MAX_RELEASED);
         let is_store_working = ledger.store().error().is_none();
         let worker = self.attempts.workers.change_or_insert(app);
         worker.is_synced = true;
-        let (mut names, mut keys, mut jobs) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let (mut names, mut keys, mut jobs) = (Vec::new(), Vec::new(), IdSet::default());
         let released = std::mem::take(&mut worker.stale);
         for Held {
             name,

@@ -1,9 +1,7 @@
 //! What a worker's arrival, silence and list of attempts mean for its jobs (specification, 16.2).
 
-use std::collections::BTreeSet;
-
 use nacp_jobs::Directory;
-use nacp_jobs::ids::JobId;
+use nacp_jobs::ids::{IdSet, JobId};
 use nacp_jobs::io::Io;
 use nacp_jobs::wire::Held;
 use nacp_link::{LinkChange, LinkState, Settlement};
@@ -120,7 +118,7 @@ impl Hub {
     }
 
     /// Releases the listed attempts that are not current, and returns the jobs of those that are still running.
-    fn reconcile_attempts(&mut self, io: &mut Io, app: &AppId, held: Vec<Held>) -> BTreeSet<JobId> {
+    fn reconcile_attempts(&mut self, io: &mut Io, app: &AppId, held: Vec<Held>) -> IdSet<JobId> {
         for held in &held {
             self.confirm_attempt(io, app, &held.key);
         }

@@ -1,8 +1,6 @@
 //! Holds a job back while a reachable worker is still stopping an attempt of it (specification, 16.3.12).
 
-use std::collections::BTreeSet;
-
-use nacp_jobs::ids::JobId;
+use nacp_jobs::ids::{IdSet, JobId};
 use nacp_jobs::io::Io;
 use nacp_proto::AppId;
 
@@ -11,14 +9,14 @@ use crate::job::state::State;
 
 impl Hub {
     /// Replaces the jobs of which a worker runs a superseded attempt.
-    pub(super) fn set_lingering(&mut self, io: &mut Io, worker: &AppId, jobs: &BTreeSet<JobId>) {
+    pub(super) fn set_lingering(&mut self, io: &mut Io, worker: &AppId, jobs: &IdSet<JobId>) {
         self.end_lingering(io, worker, &|id| !jobs.contains(&id));
         let stop_timeout = self.ledger.config().stop_timeout;
         let until = self.ledger.clock().after(io, stop_timeout);
-        for id in jobs {
-            self.placement.add_lingering(*id, worker, until);
-            if self.ledger.state(*id) == Some(State::Queued) {
-                self.requeue(io, *id, None);
+        for id in jobs.iter() {
+            self.placement.add_lingering(id, worker, until);
+            if self.ledger.state(id) == Some(State::Queued) {
+                self.requeue(io, id, None);
             }
         }
     }

@@ -12,7 +12,7 @@ mod settling;
 mod signals;
 mod state;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
@@ -23,7 +23,7 @@ use super::submission::Submission;
 use crate::decision::{Routing, is_transient};
 use crate::effect::{Effect, Outcome};
 use crate::failure;
-use crate::ids::CallId;
+use crate::ids::{CallId, IdSet};
 use crate::io::{Alarm, Io, PROBE, Timer, backoff};
 use crate::wire::Status;
 use call::{Call, ProgressGap};
@@ -73,11 +73,11 @@ pub(crate) enum Note {
 /// The calls to one worker.
 #[derive(Debug, Default)]
 struct WorkerCalls {
-    all: BTreeSet<CallId>,
+    all: IdSet<CallId>,
     /// Those with a request or signals to send.
-    ready: BTreeSet<CallId>,
+    ready: IdSet<CallId>,
     /// The finished calls that have a remainder for it.
-    remainders: BTreeSet<CallId>,
+    remainders: IdSet<CallId>,
     probe: Alarm,
     probes: u32,
     /// When to check next that a hub is not frozen, and at what interval.
@@ -87,8 +87,8 @@ struct WorkerCalls {
 
 #[derive(Debug, Default)]
 pub(crate) struct Caller {
-    calls: BTreeMap<CallId, Box<Call>>,
-    remainders: BTreeMap<CallId, Box<Remainder>>,
+    calls: HashMap<CallId, Box<Call>>,
+    remainders: HashMap<CallId, Box<Remainder>>,
     by_worker: HashMap<AppId, WorkerCalls>,
     due: BTreeSet<AppId>,
     notes: VecDeque<(CallId, Note)>,
@@ -289,7 +289,7 @@ impl Caller {
             Err(Refused::Full) => return,
             Err(Refused::Undelivered(_)) => return self.arm_probe(io, worker),
         }
-        while let Some(&id) = self
+        while let Some(id) = self
             .by_worker
             .get(worker)
             .and_then(|calls| calls.ready.first())

@@ -4,7 +4,7 @@ mod group;
 mod hash;
 mod superseded;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use hashbrown::HashMap;
@@ -15,7 +15,7 @@ use super::caller::{Caller, Note};
 use super::submission::{Placement, Submission};
 use crate::config::Config;
 use crate::directory::Directory;
-use crate::ids::{CallId, GroupId, JobKey};
+use crate::ids::{CallId, GroupId, IdSet, JobKey};
 use crate::io::Io;
 use group::{Context, Group, Task};
 use superseded::Superseded;
@@ -93,10 +93,10 @@ pub(crate) trait DispatcherInputs: Debug + Send + Sync {
 #[derive(Debug, Default)]
 pub(crate) struct Dispatcher {
     config: Config,
-    groups: BTreeMap<GroupId, Group>,
+    groups: HashMap<GroupId, Group>,
     by_name: HashMap<(RequestKind, Text, Option<AppId>), GroupId>,
-    by_call: BTreeMap<CallId, GroupId>,
-    due: BTreeSet<GroupId>,
+    by_call: HashMap<CallId, GroupId>,
+    due: IdSet<GroupId>,
     superseded: Superseded,
 }
 
@@ -176,7 +176,7 @@ impl DispatcherInputs for Dispatcher {
     fn advance(&mut self, parts: &mut Parts<'_>, members: Option<BTreeSet<AppId>>) {
         self.read_notes(parts);
         if let Some(apps) = members {
-            for id in self.groups.keys().copied().collect::<Vec<_>>() {
+            for id in IdSet::from_iter(self.groups.keys().copied()) {
                 self.update(parts, id, |group, cx| {
                     apps.iter().for_each(|app| group.handle_member(cx, app))
                 });

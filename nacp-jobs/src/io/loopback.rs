@@ -3,8 +3,9 @@
 //! They become the events that a link would have produced, so neither the caller nor the hub has a second code path. Each
 //! method of [`Io`] here passes any other message to the node.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
+use hashbrown::{HashMap, HashSet};
 use nacp_link::{
     Answer, Answered, Event, Login, Refused, Request, Requested, RunningId, Settlement, Tell,
     Token, Undelivered,
@@ -19,10 +20,10 @@ type NameOf = fn(&Requested) -> Option<Text>;
 #[derive(Debug)]
 pub(super) struct Loopback {
     /// The jobs that may be requested.
-    names: BTreeSet<Text>,
+    names: HashSet<Text>,
     name_of: NameOf,
     /// The unanswered requests, statuses and parts, each with its token unless it has been abandoned.
-    open: BTreeMap<MessageId, Option<Token>>,
+    open: HashMap<MessageId, Option<Token>>,
     /// New requests are refused while so many messages are open.
     capacity: usize,
     events: VecDeque<Event>,
@@ -48,7 +49,7 @@ impl Loopback {
 
 impl Io {
     /// Opens the loopback, or replaces its names and its capacity.
-    pub fn open_loopback(&mut self, names: BTreeSet<Text>, name_of: NameOf, capacity: usize) {
+    pub fn open_loopback(&mut self, names: HashSet<Text>, name_of: NameOf, capacity: usize) {
         let kept = self.loopback.take().map(|old| (old.open, old.events));
         let (open, events) = kept.unwrap_or_default();
         self.loopback = Some(Box::new(Loopback {

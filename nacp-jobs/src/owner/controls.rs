@@ -1,14 +1,14 @@
 //! Operators that wait for a job to pause or end (specification, 15.6.3).
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use hashbrown::HashMap;
 use nacp_link::{Answer, RunningId, Token};
 use nacp_proto::Payload;
 
 use crate::effect::Effect;
 use crate::failure::Failure;
-use crate::ids::JobId;
+use crate::ids::{IdSet, JobId};
 use crate::io::{Io, Timer};
 use crate::wire::history::JobStage;
 use crate::wire::status::JobState;
@@ -66,7 +66,7 @@ impl PendingControl {
 }
 
 #[derive(Debug, Default)]
-pub struct Controls(BTreeMap<JobId, Vec<(PendingControl, Instant)>>);
+pub struct Controls(HashMap<JobId, Vec<(PendingControl, Instant)>>);
 
 impl Controls {
     /// [`complete`](Self::complete) must be called when `timer` fires.
@@ -76,7 +76,7 @@ impl Controls {
         io.wake_after(CONTROL_TIMEOUT, timer);
     }
 
-    pub fn jobs(&self) -> Vec<JobId> {
+    pub fn jobs(&self) -> IdSet<JobId> {
         self.0.keys().copied().collect()
     }
 

@@ -13,7 +13,7 @@ use nacp_link::{
 use nacp_proto::{AppId, Charge, MessageId, Payload};
 
 use crate::failure;
-use crate::ids::{JobId, ReaderId};
+use crate::ids::{IdSet, JobId, ReaderId};
 use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
 use crate::wire::{self, Status, encode};
 use absences::Absences;
@@ -147,7 +147,7 @@ pub struct Readers {
     by_request: HashMap<RunningId, ReaderId>,
     /// Readers that wait for their link to be online and to have capacity.
     blocked: BTreeSet<(AppId, ReaderId)>,
-    due: BTreeSet<ReaderId>,
+    due: IdSet<ReaderId>,
     receipts: VecDeque<Receipt>,
     absences: Absences,
 }

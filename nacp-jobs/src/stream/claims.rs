@@ -59,7 +59,7 @@ struct Place {
 
 #[derive(Debug, Default)]
 struct Reservations {
-    all: BTreeMap<StreamOwner, Reservation>,
+    all: HashMap<StreamOwner, Reservation>,
     /// What their items have been granted, and the rest.
     granted: Account,
     ungranted: Account,

@@ -1,7 +1,8 @@
 //! Running handlers, and the output for which they wait on a reader (specification, 15.2).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
+use hashbrown::HashMap;
 use nacp_link::{HandlerCharge, Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
 
@@ -10,15 +11,15 @@ use super::job::Job;
 use super::table::JobTable;
 use crate::effect::mailbox::Interrupted;
 use crate::effect::{Effect, Start};
-use crate::ids::{HandlerId, JobId, RunId};
+use crate::ids::{HandlerId, IdSet, JobId, RunId};
 use crate::io::{Io, Purpose};
 use crate::owner::readers::{Item, Readers, Receipt};
 
 #[derive(Debug, Default)]
 pub(super) struct Runs {
-    runs: BTreeMap<RunId, Run>,
+    runs: HashMap<RunId, Run>,
     /// Runs that wait for a reader.
-    streaming: BTreeSet<RunId>,
+    streaming: IdSet<RunId>,
 }
 
 /// A part or a progress update, before it is numbered and offered to the readers.
@@ -175,7 +176,7 @@ impl Runs {
         readers: &mut Readers,
     ) {
         let reason = Interrupted::Cancelled(Undelivered::Terminated);
-        for id in self.runs.keys().copied().collect::<Vec<_>>() {
+        for id in IdSet::from_iter(self.runs.keys().copied()) {
             self.interrupt(io, id, reason, jobs, readers);
         }
     }

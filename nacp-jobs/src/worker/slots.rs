@@ -2,8 +2,6 @@
 
 mod sharing;
 
-use std::collections::BTreeSet;
-
 use hashbrown::HashMap;
 use nacp_link::Answer;
 use nacp_proto::Text;
@@ -12,7 +10,7 @@ use super::job::Job;
 use super::state::State;
 use crate::effect::Effect;
 use crate::failure;
-use crate::ids::{HandlerId, JobId};
+use crate::ids::{HandlerId, IdSet, JobId};
 use crate::io::{Io, Timer};
 use crate::owner::pool::Pool;
 use crate::stream::Streaming;
@@ -26,7 +24,7 @@ pub(super) struct Slots {
     /// Also those that have been removed, while they have users.
     handlers: HashMap<HandlerId, Handler>,
     /// The handlers that may have a job to start, or positions to refresh.
-    changed: BTreeSet<HandlerId>,
+    changed: IdSet<HandlerId>,
     sharing: Sharing,
 }
 

@@ -1,17 +1,15 @@
 //! Finds the job that crashes the process, by running the suspects one at a time (specification, 15.4).
 
-use std::collections::BTreeSet;
-
 use super::job::Job;
 use super::state::Input;
-use crate::ids::JobId;
+use crate::ids::{IdSet, JobId};
 
 /// A job that was running at so many crashes, without a checkpoint between them, is quarantined.
 pub(super) const MAX_STARTS: u32 = 5;
 
 /// Only the oldest may run.
 #[derive(Debug, Default)]
-pub(super) struct Suspects(BTreeSet<JobId>);
+pub(super) struct Suspects(IdSet<JobId>);
 
 impl Suspects {
     /// Adds a suspect. Returns whether it may run now.
@@ -22,7 +20,7 @@ impl Suspects {
 
     /// If a job is a suspect, removes it and returns the one that runs next.
     pub(super) fn remove(&mut self, id: JobId) -> Option<JobId> {
-        self.0.remove(&id).then(|| self.0.first().copied())?
+        self.0.remove(&id).then(|| self.0.first())?
     }
 }
 

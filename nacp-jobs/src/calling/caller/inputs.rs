@@ -10,7 +10,7 @@ use super::holding::HoldNote;
 use super::state::{Input, State, Streams};
 use super::{Caller, MIN_WATCH, Note};
 use crate::effect::{Effect, Outcome};
-use crate::ids::CallId;
+use crate::ids::{CallId, IdSet};
 use crate::io::{Io, Timer};
 use crate::wire::Status;
 
@@ -97,10 +97,10 @@ impl Caller {
             .by_worker
             .get(app)
             .into_iter()
-            .flat_map(|calls| &calls.all)
+            .flat_map(|calls| calls.all.iter())
         {
-            if let Some(call) = self.calls.get_mut(id) {
-                call.refresh(io, *id);
+            if let Some(call) = self.calls.get_mut(&id) {
+                call.refresh(io, id);
             }
         }
         self.handle_room(app);
@@ -247,11 +247,11 @@ impl Caller {
     }
 
     pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
-        for id in self.calls.keys().copied().collect::<Vec<_>>() {
+        for id in IdSet::from_iter(self.calls.keys().copied()) {
             self.finish(io, id, Outcome::Unanswered(Undelivered::Terminated));
         }
         self.calls.clear();
-        while let Some(&id) = self.remainders.keys().next() {
+        for id in IdSet::from_iter(self.remainders.keys().copied()) {
             self.discard_remainder(io, id, Undelivered::Terminated);
         }
     }

@@ -3,8 +3,6 @@
 //! A job that has moved gets its signals again, as fast as its link takes them. The application already counts on those, and
 //! the job runs on after a timeout, so they outlive the call.
 
-use std::ops::Bound;
-
 use nacp_link::{Refused, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Native, Signal};
 
@@ -69,12 +67,12 @@ impl Caller {
 
     /// Sends the remainders for a worker, and removes those that are complete or whose session has ended.
     pub(super) fn send_remainders(&mut self, io: &mut Io, worker: &AppId) -> Result<(), Refused> {
-        let mut next = Bound::Unbounded;
+        let mut last = None;
         while let Some(calls) = self.by_worker.get(worker)
-            && let Some(&id) = calls.remainders.range((next, Bound::Unbounded)).next()
+            && let Some(id) = calls.remainders.first_after(last)
             && let Some(remainder) = self.remainders.get_mut(&id)
         {
-            next = Bound::Excluded(id);
+            last = Some(id);
             if let Some(reason) = remainder.obstacle(io) {
                 self.discard_remainder(io, id, reason);
                 continue;

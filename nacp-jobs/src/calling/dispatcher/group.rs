@@ -12,6 +12,7 @@ mod task;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use hashbrown::HashMap;
 use nacp_proto::{AppId, RequestKind, Text};
 
 use super::hash;
@@ -19,7 +20,7 @@ use super::superseded::Superseded;
 use crate::calling::caller::Caller;
 use crate::config::Config;
 use crate::directory::Directory;
-use crate::ids::{CallId, GroupId, JobKey};
+use crate::ids::{CallId, GroupId, IdSet, JobKey};
 use crate::io::{Alarm, Io, Timer, after};
 use candidate::Candidate;
 use task::Attempt;
@@ -47,9 +48,9 @@ pub(super) struct Group {
     pub(super) name: Text,
     pub(super) among: Option<AppId>,
     workers: BTreeMap<AppId, Candidate>,
-    tasks: BTreeMap<CallId, Box<Task>>,
+    tasks: HashMap<CallId, Box<Task>>,
     assigned: usize,
-    shared: BTreeSet<CallId>,
+    shared: IdSet<CallId>,
     joining: BTreeSet<(AppId, CallId)>,
     /// The waiting keyed tasks, by ticket and by key.
     tickets: BTreeMap<u64, CallId>,
@@ -57,9 +58,9 @@ pub(super) struct Group {
     /// The tickets of tasks that end if no worker has their job.
     join_only: BTreeSet<u64>,
     /// Waiting tasks that fail if there is no worker.
-    impatient: BTreeSet<CallId>,
+    impatient: IdSet<CallId>,
     /// The assigned tasks that wait for a slot at their worker, and could move.
-    stranded: BTreeSet<CallId>,
+    stranded: IdSet<CallId>,
     /// Whether there are any, or a worker still has state because of them.
     is_seeking: bool,
     /// Gives this group its own order of the workers, so that independent dispatchers do not all begin with the same.
@@ -87,15 +88,15 @@ impl Group {
             name,
             among,
             workers: BTreeMap::new(),
-            tasks: BTreeMap::new(),
+            tasks: HashMap::new(),
             assigned: 0,
-            shared: BTreeSet::new(),
+            shared: IdSet::default(),
             joining: BTreeSet::new(),
             tickets: BTreeMap::new(),
             by_key: BTreeSet::new(),
             join_only: BTreeSet::new(),
-            impatient: BTreeSet::new(),
-            stranded: BTreeSet::new(),
+            impatient: IdSet::default(),
+            stranded: IdSet::default(),
             is_seeking: false,
             salt: hash::score(u128::from_be_bytes(cx.io.node.instance().0) as u64, id.0),
             is_unbalanced: false,

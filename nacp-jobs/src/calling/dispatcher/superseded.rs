@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use nacp_link::{Login, Settlement};
 use nacp_proto::AppId;
 
@@ -17,7 +18,7 @@ const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Superseded {
-    runs: BTreeMap<AppId, BTreeMap<JobKey, Run>>,
+    runs: HashMap<AppId, BTreeMap<JobKey, Run>>,
     by_age: BTreeMap<u64, (AppId, JobKey)>,
 }
 

@@ -1,8 +1,9 @@
 //! The order, the caps and the retry timers of what is held (specification, 18.2).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use nacp_link::{Refused, Token};
 use nacp_proto::AppId;
 
@@ -19,7 +20,7 @@ pub(super) type Position = (u64, Token);
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
-    by_app: BTreeMap<AppId, Queue>,
+    by_app: HashMap<AppId, Queue>,
     /// The apps whose queue may be able to advance.
     due: BTreeSet<AppId>,
     memory: u64,
@@ -155,7 +156,7 @@ impl Queues {
         positions.map(|(_, token)| *token).collect()
     }
 
-    pub(super) fn apps(&self) -> Vec<AppId> {
+    pub(super) fn apps(&self) -> BTreeSet<AppId> {
         self.by_app.keys().cloned().collect()
     }
 

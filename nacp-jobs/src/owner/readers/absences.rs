@@ -1,7 +1,9 @@
 //! The jobs whose callers may be about to return, so that a part still waits for them (specification, 15.2.8).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
+
+use hashbrown::HashMap;
 
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
@@ -16,7 +18,7 @@ const AFTER_RESTART: Duration = Duration::from_secs(30);
 pub(super) struct Absences {
     /// The highest of the restored jobs, and until when they are all included.
     restored: Option<(JobId, Instant)>,
-    until: BTreeMap<JobId, Instant>,
+    until: HashMap<JobId, Instant>,
     /// In the order of their ends. A job's earlier entries no longer count.
     ends: VecDeque<(Instant, JobId)>,
 }

@@ -45,9 +45,9 @@ impl Group {
                 .into_iter()
                 .chain(self.shared.first().filter(|_| !worker.is_held))
                 .min()?;
-            let task = self.tasks.get(id).filter(|task| task.ticket <= located)?;
+            let task = self.tasks.get(&id).filter(|task| task.ticket <= located)?;
             Some((
-                *id,
+                id,
                 task.attempts.has(app, Attempt::Declined),
                 worker.is_full(),
                 task.attempts.position(app, Attempt::Avoided),

@@ -1,13 +1,12 @@
 //! A worker, as one group sees it.
 
-use std::collections::BTreeSet;
 use std::time::Instant;
 
 use hashbrown::HashMap;
 use nacp_proto::Text;
 
 use super::task::Task;
-use crate::ids::CallId;
+use crate::ids::{CallId, IdSet};
 use crate::io::Outstanding;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -58,7 +57,7 @@ pub(super) struct Candidate {
     /// Whether it declares the name, or did when it was last reachable.
     pub(super) offers: bool,
     pub(super) at_most: Option<u64>,
-    pub(super) assigned: BTreeSet<CallId>,
+    pub(super) assigned: IdSet<CallId>,
     /// Slots in use. Calls with one key share a slot.
     pub(super) load: u64,
     pub(super) keys: HashMap<Text, usize>,
@@ -72,7 +71,7 @@ pub(super) struct Candidate {
     /// Whether the shared queue passes it over, until older work that is stranded has had its chance.
     pub(super) is_held: bool,
     /// The waiting calls that must go to this worker.
-    pub(super) queue: BTreeSet<CallId>,
+    pub(super) queue: IdSet<CallId>,
     /// Whether its link has no capacity.
     pub(super) is_congested: bool,
     /// Whether it has refused work, or a lookup, and has not recovered.

@@ -4,7 +4,7 @@ use super::candidate::Presence;
 use super::task::{Attempt, Position, Task};
 use super::{Context, Group};
 use crate::effect::Outcome;
-use crate::ids::CallId;
+use crate::ids::{CallId, IdSet};
 
 impl Group {
     /// Returns where a task waits that may take any slot.
@@ -40,7 +40,7 @@ impl Group {
             // A call that has just ended has no refusal any more.
             task.is_failing() && task.worker().is_none() && cx.caller.last_refusal(**id).is_some()
         });
-        for id in declined.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for id in declined.map(|(id, _)| *id).collect::<IdSet<_>>() {
             self.place(id);
             self.fail_if_declined(cx, id);
         }

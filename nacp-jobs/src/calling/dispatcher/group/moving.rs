@@ -13,7 +13,6 @@ use super::task::{Attempt, Position};
 use super::{Context, Group, lookup};
 use crate::ids::CallId;
 use crate::io::{Io, Purpose};
-use crate::membership::Membership;
 use crate::wire::{self, Locate};
 
 /// How many workers are asked at a time, besides one for each task that waits for the responses.
@@ -80,7 +79,7 @@ impl Group {
     fn movable_to(&self, cx: &Context<'_>, app: &AppId) -> impl Iterator<Item = (CallId, u32)> {
         let has_room = self.room_at(app) > 0;
         let candidates = self.stranded.iter().take_while(move |_| has_room);
-        candidates.filter_map(move |&id| {
+        candidates.filter_map(move |id| {
             let task = self.tasks.get(&id)?;
             let source = self.workers.get(task.worker()?)?;
             let can_move = !task.attempts.has(app, Attempt::Declined)

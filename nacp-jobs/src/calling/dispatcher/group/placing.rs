@@ -7,7 +7,7 @@ use super::task::{Attempt, Position, Task};
 use super::{Context, Group, hash};
 use crate::effect::Outcome;
 use crate::failure;
-use crate::ids::CallId;
+use crate::ids::{CallId, IdSet};
 use crate::membership::Membership;
 
 impl Group {
@@ -156,7 +156,7 @@ impl Group {
             .tasks
             .iter()
             .filter(|(_, task)| task.key.is_some() && task.worker().is_none());
-        for id in keyed.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for id in keyed.map(|(id, _)| *id).collect::<IdSet<_>>() {
             self.place(id);
         }
         let impatient = self
@@ -218,7 +218,7 @@ impl Group {
                     // A program that has read an output to its end expects that slot to be free.
                     let mut assigned = worker.assigned.iter();
                     worker.has_slot()
-                        || (worker.is_usable() && assigned.any(|it| cx.caller.has_succeeded(*it)))
+                        || (worker.is_usable() && assigned.any(|it| cx.caller.has_succeeded(it)))
                 }
             };
             if !self.workers.values().any(can_take) {
