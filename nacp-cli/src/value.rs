@@ -182,6 +182,14 @@ mod tests {
                 r#"{"1":{"$map":[[2,{}],[null,{"3":4}]]}}"#,
             ),
             (r#"{"$tag":1,"value":"a"}"#, r#"{"$tag":1,"value":"a"}"#),
+            (
+                r#"{"$map":[["1","a"],[1,"b"]]}"#,
+                r#"{"$map":[["1","a"],[1,"b"]]}"#,
+            ),
+            (
+                r#"{"$map":[[{"$tag":1,"value":7},1],[7000,2]]}"#,
+                r#"{"$map":[[7000,1],[7000,2]]}"#,
+            ),
         ] {
             assert_eq!(Json::answer(&payload(sent).unwrap()).to_string(), answer);
         }

@@ -54,7 +54,8 @@ The exit code is 0 only if the job succeeded and all its output was written.
 cannot have a key or be queued at a hub.
 
 Values that JSON lacks are read and printed as {"$bytes":"00ff"},
-{"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}."#;
+{"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}.
+A result's integer keys are printed as text, and its dates as milliseconds."#;
 
 /// Call an ability, or run a job and show its progress
 #[derive(Debug, Clone, Args)]

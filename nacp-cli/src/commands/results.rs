@@ -3,7 +3,6 @@
 use std::io;
 
 use clap::Args;
-use nacp::Payload;
 use nacp::hub::{JobQuery, JobResult, JobStage};
 use nacp::internal::Paging;
 use serde::Serialize;
@@ -156,13 +155,16 @@ async fn evicted(history: &History<'_>, query: &JobQuery, lost: u64) -> Result<u
 fn line(job: &JobResult, format: Format) -> io::Result<String> {
     let (record, result) = (&job.record, job.result.as_ref());
     let (result, error) = (result.filter(|_| job.why.is_none()), job.error());
+    // An argument can be submitted again as it is printed, and a result reads as that of `call`.
+    let argument = job.argument.as_ref().map(Json::printed);
+    let result = result.map(Json::answer);
     if format == Format::Csv {
         let cells = [
             text_cell(record.key.as_deref().unwrap_or_default()),
             text_cell(&record.name),
             record.stage.to_string(),
-            job.argument.as_ref().map_or_default(value_cell),
-            result.map_or_default(value_cell),
+            argument.as_ref().map_or_default(value_cell),
+            result.as_ref().map_or_default(value_cell),
             text_cell(&error.unwrap_or_default()),
         ];
         return row(cells);
@@ -172,16 +174,16 @@ fn line(job: &JobResult, format: Format) -> io::Result<String> {
         key: record.key.as_deref(),
         name: &record.name,
         stage: record.stage,
-        argument: job.argument.as_ref().map(Json::printed),
-        result: result.map(Json::printed),
+        argument,
+        result,
         error,
         after: record.after.as_deref(),
         wait_reason: record.wait_reason.as_deref(),
     })?)
 }
 
-fn value_cell(value: &Payload) -> String {
-    let json = Json::printed(value).to_string();
+fn value_cell(value: &Json) -> String {
+    let json = value.to_string();
     serde_json::from_str::<String>(&json).map_or_else(|_| cell(json), |text| text_cell(&text))
 }
 

@@ -67,32 +67,42 @@ impl<'a> Cursor<'a> {
 
     /// Skips one item. Returns `None` unless all text in it is UTF-8 and all simple values are assigned.
     ///
-    /// For each key that is not text, it passes the [position](Self::position) behind its map's header and a cursor at the key. The
-    /// depth limit of payloads bounds the recursion.
-    pub(super) fn survey(&self, other_key: &mut impl FnMut(usize, Self)) -> Option<()> {
+    /// For each map with a key that is not text, it passes the [position](Self::position) behind the map's header and a cursor at
+    /// each of its keys. `keys` is room for those. The depth limit of payloads bounds the recursion.
+    pub(super) fn survey(
+        &self,
+        keys: &mut Vec<Self>,
+        other_keys: &mut impl FnMut(usize, &[Self]),
+    ) -> Option<()> {
         match self.header()? {
             Header::Bytes(length) => drop(self.string(length)?),
             Header::Text(length) => _ = str::from_utf8(&self.string(length)?).ok()?,
-            Header::Tag(_) => self.survey(other_key)?,
+            Header::Tag(_) => self.survey(keys, other_keys)?,
             Header::Array(mut left) => {
                 while self.has_next(&mut left) {
-                    self.survey(other_key)?;
+                    self.survey(keys, other_keys)?;
                 }
             }
             Header::Map(mut left) => {
-                let map = self.position();
+                let (map, first) = (self.position(), keys.len());
                 while self.has_next(&mut left) {
-                    if !matches!(self.0.get(), [0x60..0x80, ..]) {
-                        other_key(map, self.clone());
-                    }
-                    self.survey(other_key)?;
-                    self.survey(other_key)?;
+                    keys.push(self.clone());
+                    self.survey(keys, other_keys)?;
+                    self.survey(keys, other_keys)?;
                 }
+                if !keys[first..].iter().all(Self::is_text) {
+                    other_keys(map, &keys[first..]);
+                }
+                keys.truncate(first);
             }
             Header::Positive(_) | Header::Negative(_) | Header::Float(_) => {}
             Header::Simple(simple::FALSE..=simple::UNDEFINED) => {}
             Header::Simple(_) | Header::Break => return None,
         }
         Some(())
+    }
+
+    const fn is_text(&self) -> bool {
+        matches!(self.0.get(), [0x60..0x80, ..])
     }
 }

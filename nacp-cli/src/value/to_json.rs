@@ -100,8 +100,8 @@ struct Whole<'a>(&'a [u8], Style);
 impl Serialize for Whole<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (cursor, style, mut pair_lists) = (Cursor::new(self.0), self.1, BTreeSet::new());
-        let survey = cursor.clone().survey(&mut |map, key| {
-            if style != Style::Answer || !is_quotable(&key) {
+        let survey = cursor.clone().survey(&mut Vec::new(), &mut |map, keys| {
+            if style != Style::Answer || !are_distinct_as_text(keys) {
                 pair_lists.insert(map);
             }
         });
@@ -204,9 +204,27 @@ impl Next<'_> {
     }
 }
 
-/// Returns whether `serde_json` can turn a key that is not text into text.
+/// Returns whether an object can have these keys. Of `1` and `"1"`, a reader would keep only one.
+fn are_distinct_as_text(keys: &[Cursor<'_>]) -> bool {
+    let mut seen = BTreeSet::new();
+    keys.iter().all(|key| {
+        let next = Next {
+            cursor: key.clone(),
+            style: Style::Answer,
+            pair_lists: BTreeSet::new(),
+        };
+        is_quotable(&key.clone())
+            && serde_json::to_string(&next).is_ok_and(|json| {
+                let quoted = json.strip_circumfix('"', '"');
+                seen.insert(quoted.unwrap_or(&json).to_owned())
+            })
+    })
+}
+
+/// Returns whether `serde_json` can write a key as text.
 fn is_quotable(key: &Cursor<'_>) -> bool {
     match key.header() {
+        Some(Header::Text(_)) => true,
         Some(Header::Positive(_) | Header::Simple(simple::FALSE | simple::TRUE)) => true,
         Some(Header::Negative(inverse)) => i64::try_from(inverse).is_ok(),
         Some(Header::Float(float)) => float.is_finite(),

@@ -501,6 +501,21 @@ fn results_keep_values_exact_and_formulas_inert() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
+fn results_print_keys_and_dates_as_call_does() {
+    let farm = Farm::new();
+    let _worker = farm.worker("", "cat");
+    let argument = json!({"$map": [[1, {"$tag": 1, "value": 7}]]});
+    assert_eq!(
+        submit(&farm, &argument.to_string(), "--batch b --wait").code,
+        0
+    );
+    let line = farm.run("results --batch b").json();
+    assert_eq!(line["argument"], argument);
+    assert_eq!(line["result"], json!({"1": 7000}));
+}
+
+#[test]
 fn jobs_that_are_withheld_fail_the_command() {
     let folder = TempDir::new().unwrap();
     let store = JobStore::open(folder.path().join("jobs")).unwrap();
