@@ -151,6 +151,10 @@ fn run(seed: u64) -> bool {
             }
             // A stall during the first introduction also costs the connection, and this caller does not redial by itself.
             if world.state(CALLER, "g") != Some(LinkState::Online) {
+                assert!(
+                    has_outage || (round, time) == (0, secs(6)),
+                    "a stall of {time:?} in round {round} costs the connection"
+                );
                 *wire = world.link(CALLER, GATEWAY);
             }
         }

@@ -151,18 +151,26 @@ fn call<T: DeserializeOwned>(form: Form, sent: &impl Serialize) -> Result<T, Str
     payload.decode().map_err(|error| error.to_string())
 }
 
-/// Returns the remedies that may take the place of these values.
-#[expect(clippy::wildcard_enum_match_arm, reason = "all others must survive")]
-fn remedies(leaves: &[Leaf], form: Form, is_buffered: bool) -> Vec<&'static str> {
-    let (is_binary, is_mixed) = (form == Form::Binary, leaves.len() > 1);
-    let remedy = |leaf: &Leaf| match leaf {
-        Leaf::Float(_) | Leaf::AsksInteger(_) if is_buffered => Some("`visit_u64` and `visit_i64`"),
-        // 0.2.7 could not read these either.
-        Leaf::V4(_) if is_binary && is_buffered => Some(""),
-        Leaf::Listed(_) if is_binary && is_buffered && is_mixed => Some(""),
-        _ => None,
-    };
-    leaves.iter().filter_map(remedy).collect()
+/// Returns whether an error with its remedy may take the place of these values.
+fn needs_remedy(leaves: &[Leaf], error: &str) -> bool {
+    let asks_integer = |it: &Leaf| matches!(it, Leaf::Float(_) | Leaf::AsksInteger(_));
+    leaves.iter().any(asks_integer) && error.contains("`visit_u64` and `visit_i64`")
+}
+
+/// Returns whether 0.2.7 failed in the same way on its own form of these values.
+fn was_unreadable(leaves: &[Leaf], error: &str) -> bool {
+    let is_exempt =
+        |it: &Leaf| matches!(it, Leaf::V4(_)) || leaves.len() > 1 && matches!(it, Leaf::Listed(_));
+    let kinds = ["sequence", "map", "byte array", "integer"];
+    let variant = error
+        .split_once("unknown variant `")
+        .and_then(|it| it.1.split('`').next());
+    leaves.iter().any(is_exempt)
+        && (kinds
+            .iter()
+            .any(|kind| error.contains(&format!("invalid type: {kind}")))
+            || error.contains("data did not match any variant")
+            || variant.is_some_and(|it| it.parse::<IpAddr>().is_ok()))
 }
 
 /// Returns how the values fail in each shape that survives JSON.
@@ -183,10 +191,11 @@ fn failures(leaves: &[Leaf]) -> Vec<String> {
             continue;
         }
         for form in Form::ALL {
-            let remedies = remedies(leaves, form, is_buffered);
             match call::<Shape>(form, &shape) {
                 Ok(back) if back == shape => {}
-                Err(error) if remedies.iter().any(|remedy| error.contains(remedy)) => {}
+                Err(error) if is_buffered && needs_remedy(leaves, &error) => {}
+                Err(error)
+                    if is_buffered && form == Form::Binary && was_unreadable(leaves, &error) => {}
                 back => failures.push(format!("{form:?} {json}: {back:?}")),
             }
         }
