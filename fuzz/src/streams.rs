@@ -152,7 +152,7 @@ impl World {
         let pairs = self.owners.len() as u64;
         let limit =
             (self.earned + BYTES_PER_PAIR * pairs).min(DATA_PER_LINK + DATA_PER_PAIR * pairs);
-        assert!(self.peer.endpoint.node().memory_used() < limit.min(MEMORY_MAX / 2));
+        assert!(self.peer.endpoint.node().memory().used() < limit.min(MEMORY_MAX / 2));
     }
 
     fn finish(mut self) {
@@ -164,7 +164,7 @@ impl World {
         }
         peer.exchange();
         peer.effects.clear();
-        assert_eq!(peer.endpoint.node().memory_used(), 0);
+        assert_eq!(peer.endpoint.node().memory().used(), 0);
     }
 }
 

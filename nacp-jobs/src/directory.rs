@@ -195,6 +195,7 @@ impl Directory {
         if self.update.replace(Self::update).is_none() {
             let online = io
                 .node
+                .apps()
                 .online()
                 .map(|(app, info)| (app.clone(), Arc::new(info.decl.clone())));
             self.direct = online.collect();
@@ -224,7 +225,7 @@ impl Directory {
     }
 
     fn handle_link(&mut self, io: &mut Io, app: &AppId) {
-        if let Some(info) = io.node.here(app) {
+        if let Some(info) = io.node.apps().here(app) {
             if self.direct.is_empty() {
                 self.note_reconnect(io.now);
             }
@@ -278,14 +279,14 @@ impl Directory {
     }
 
     fn find_gateways(&mut self, io: &mut Io) {
-        for name in io.node.gateways().cloned().collect::<Vec<_>>() {
+        for name in io.node.apps().gateways().cloned().collect::<Vec<_>>() {
             if !self.gateways.contains_key(&name) || self.has_left(&name) {
                 let gateway = self.gateways.entry(name.clone()).or_default();
                 gateway.has_left = false;
                 io.set(
                     &mut gateway.alarm,
                     Timer::Members(name.clone()),
-                    Some(io.after(READ_TIMEOUT.max(io.node.response_time(&name)))),
+                    Some(io.after(READ_TIMEOUT.max(io.node.apps().response_time(&name)))),
                 );
                 self.request_page(io, &name);
             }

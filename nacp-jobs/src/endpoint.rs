@@ -78,8 +78,8 @@ pub struct Endpoint {
 impl Endpoint {
     /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
-        node.report_evidence();
-        node.tag_users(users::tag);
+        node.calling().report_evidence();
+        node.users_mut().tag_users(users::tag);
         let (limits, window) = (config.clone(), config.stream_window);
         Self {
             feed: node.is_gateway().then(|| Box::new(Feed::new(unix))),

@@ -243,7 +243,7 @@ pub fn for_outsider(payload: Payload) -> Payload {
 #[inline]
 pub(crate) fn for_user(node: &Node, user: Option<&User>, answer: Answer) -> Answer {
     match answer.why() {
-        Some(_) if user.is_none_or(|user| node.is_outsider(user)) => {
+        Some(_) if user.is_none_or(|user| node.users().is_outsider(user)) => {
             answer.map_payload(for_outsider)
         }
         Some(_) | None => answer,

@@ -224,6 +224,7 @@ impl Io {
     pub(crate) fn wait_delivered(&mut self, token: Token) {
         let is_optional = |it| matches!(self.purposes.get(&it), Some(Purpose::OptionalResponse));
         self.node
+            .draining()
             .wait_delivered_except(self.now, token, &is_optional);
     }
 
@@ -298,7 +299,10 @@ impl Io {
         request: &Request,
         token: Token,
     ) -> Result<MessageId, Refused> {
-        let id = self.node.request_as(now, made.login, request, token)?;
+        let id = self
+            .node
+            .calling()
+            .request_as(now, made.login, request, token)?;
         if made.is_idempotent {
             self.node.set_idempotent(&request.to, &id);
         }
@@ -307,7 +311,7 @@ impl Io {
 
     /// Sends a heartbeat, which opens a link behind a gateway and tests an existing one. A failure is ignored.
     pub(crate) fn probe(&mut self, app: &AppId) {
-        if !self.node.is_absent(self.now, app) {
+        if !self.node.apps().is_absent(self.now, app) {
             let _ = self.heartbeat(Purpose::Probe, app);
         }
     }
@@ -331,7 +335,7 @@ impl Io {
 
     /// Returns whether an app may be given work that it declares, and logs the first refusal for each name and kind of app.
     pub(crate) fn may_offer(&mut self, app: &AppId, name: &Text) -> bool {
-        let is_allowed = self.node.may_offer(app, name);
+        let is_allowed = self.node.users().may_offer(app, name);
         if !is_allowed && self.denied_offers.len() < MAX_DENIED {
             let kind = app.kind().unwrap_or_else(|| app.clone());
             if self.denied_offers.insert((kind.clone(), name.clone())) {
@@ -343,8 +347,8 @@ impl Io {
 
     /// Returns whether an app must not read the text of an internal error.
     pub fn is_outsider(&self, app: &AppId) -> bool {
-        match self.node.user_of(app) {
-            Some(user) => self.node.is_outsider(user),
+        match self.node.users().user_of(app) {
+            Some(user) => self.node.users().is_outsider(user),
             None => app != self.node.app_id(),
         }
     }
@@ -355,11 +359,14 @@ impl Io {
 
     /// Returns whether an app is native; `false` if it is foreign or not known yet.
     pub fn is_native(&self, app: &AppId) -> bool {
-        self.node.native_of(app).is_some() || self.is_local(app)
+        self.node.apps().native_of(app).is_some() || self.is_local(app)
     }
 
     pub(crate) fn instance(&self, app: &AppId) -> Option<Instance> {
-        self.node.native_of(app).map(|native| native.instance)
+        self.node
+            .apps()
+            .native_of(app)
+            .map(|native| native.instance)
     }
 }
 

@@ -163,7 +163,7 @@ impl Streams {
     /// An app's queued items wait only for its other entries, so they need no timer.
     fn admit_claims(&mut self, io: &Io, app: &AppId) {
         if io.node.link_state(app).is_some() {
-            let (share, max) = (self.holdings.share(app), MemoryMax(io.node.memory_max()));
+            let (share, max) = (self.holdings.share(app), MemoryMax(io.node.memory().max()));
             while let Some(admitted) = self.claims.admit(app, share, max) {
                 self.entries.change(admitted);
             }
@@ -230,7 +230,7 @@ impl Streams {
     }
 
     fn wake_next_watch(&mut self, io: &mut Io, app: &AppId) {
-        if let Some(next) = self.values.next(app, MemoryMax(io.node.memory_max()))
+        if let Some(next) = self.values.next(app, MemoryMax(io.node.memory().max()))
             && let Some(entry) = self.entries.all.get_mut(&next)
         {
             entry.wake_ends(io, next, true, false);

@@ -266,6 +266,13 @@ impl Config {
         }
     }
 
+    /// Returns how many connections closed with [`Close::Refuse`](nacp_proto::Close::Refuse) the driver may keep open until their peers close them. It
+    /// equals [`max_unregistered_peers`](Self::max_unregistered_peers).
+    #[doc(hidden)]
+    pub const fn max_lingering_peers(&self) -> usize {
+        self.max_unregistered_peers
+    }
+
     /// Limits the bytes held for peers: received data, queued messages and link state. At half of the limit the largest
     /// consumer is evicted; one link can queue three eighths of it.
     ///

@@ -117,13 +117,13 @@ pub enum Event {
     /// A link has changed its state.
     Link(LinkChange),
     /// An app connected, disconnected or changed at another gateway of the [fabric](crate::Config::has_fabric).
-    /// [`Node::member`](crate::Node::member) returns its current declarations.
+    /// [`Apps::member`](crate::internal::Apps::member) returns its current declarations.
     Elsewhere(AppId),
     /// A diagnostic report that the driver has enabled (specification, section 13).
     Report(Report),
     /// The node has terminated. This is the last event.
     Terminated,
-    /// An app has sent a [segment](crate::Node::send_segment) of a stream.
+    /// An app has sent a [segment](crate::internal::Jobs::send_segment) of a stream.
     #[non_exhaustive]
     Segment {
         /// The app.
@@ -150,7 +150,7 @@ pub enum Settlement {
     /// An attempt failed.
     DialFailed(DialError),
     /// A request or a signal has ended as the inner settlement says, and has provably not started. Only after
-    /// [`Node::report_evidence`](crate::Node::report_evidence).
+    /// [`Calling::report_evidence`](crate::internal::Calling::report_evidence).
     #[doc(hidden)]
     Unstarted(Evidence, Box<Self>),
 }

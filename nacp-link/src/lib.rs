@@ -115,6 +115,8 @@ mod farewell;
 mod grants;
 mod ids;
 mod info;
+#[doc(hidden)]
+pub mod internal;
 mod leftovers;
 mod lingering;
 mod link;

@@ -12,6 +12,7 @@ mod registration;
 mod sending;
 mod users;
 
+mod apps;
 mod capacity;
 mod declarations;
 mod draining;
@@ -40,15 +41,19 @@ use crate::peer::{Peer, Stage};
 use crate::report::Interest;
 use crate::wire_level::WireLevel;
 use crate::{Cause, Config, DialId, Event, PeerId, Source, Transmit};
+pub use apps::{Apps, AppsMut};
 use draining::Delivery;
+pub use draining::Draining;
 use ending::Phase;
 use evicted::EvictedLinks;
 use gateway::{Fabric, ForeignSenders, Senders, Watchers};
 use memory::Memory;
+pub use memory::MemoryUse;
 use registration::{Admission, Admitted, Dials};
 use routing::{Absences, Gateways, Links, Refusals};
-pub use users::Caller;
+pub use sending::{Calling, Jobs};
 use users::Departed;
+pub use users::{Caller, Users, UsersMut};
 
 /// The ability by which apps behind a gateway introduce themselves.
 const INTRODUCE: &str = "NApp.introduce";
@@ -141,38 +146,6 @@ impl Node {
         self.instance
     }
 
-    /// Replaces the declarations of a linked app. Returns `false`, and changes nothing, if the app has not identified itself
-    /// or `decl` exceeds [`Config::max_decl_bytes`].
-    #[doc(hidden)]
-    pub fn set_peer_decl(&mut self, now: Instant, app: &AppId, decl: Decl) -> bool {
-        self.out.set_now(now);
-        let fits = decl.encoded_len() <= self.config.max_decl_bytes;
-        let found = self.links.find_mut(app).filter(|_| fits);
-        let Some((key, link)) = found.filter(|(_, link)| link.session().is_identified()) else {
-            return false;
-        };
-        link.session_mut().set_decl(decl);
-        if link.own_peer().is_some() {
-            self.member_changed(app, true);
-        }
-        self.out.touch(key);
-        self.update_touched();
-        true
-    }
-
-    /// Returns what a linked native app announced; `None` if it is foreign or unknown.
-    #[doc(hidden)]
-    pub fn native_of(&self, app: &AppId) -> Option<&Native> {
-        self.links.of(app)?.session().native()
-    }
-
-    /// Returns how many connections closed with [`Close::Refuse`](nacp_proto::Close::Refuse) the driver may keep open until their peers close them. It
-    /// equals [`Config::max_unregistered_peers`].
-    #[doc(hidden)]
-    pub fn max_lingering_peers(&self) -> usize {
-        self.config.max_unregistered_peers
-    }
-
     /// Enables `wire` 3 and 4 and batched bookkeeping, which make small calls cheaper. Call it before the first connection.
     ///
     /// The node then uses the compact envelope with directly connected apps that support it, and lets an ability's ACK wait up
@@ -196,18 +169,6 @@ impl Node {
         }
     }
 
-    /// Enables [`Settlement::Unstarted`](crate::Settlement::Unstarted).
-    #[doc(hidden)]
-    pub const fn report_evidence(&mut self) {
-        self.out.reports_evidence = true;
-    }
-
-    /// Returns whether a policy authenticates registers.
-    #[doc(hidden)]
-    pub fn has_policy(&self) -> bool {
-        self.config.has_policy()
-    }
-
     /// Selects the reports to produce. Initially there are none.
     pub const fn set_interest(&mut self, interest: Interest) {
         self.out.set_interest(interest);
@@ -215,5 +176,49 @@ impl Node {
 
     const fn is_running(&self) -> bool {
         matches!(self.phase, Phase::Running { .. })
+    }
+}
+
+/// What only the layers above use, by subject. Each view borrows the node and has no state of its own.
+#[doc(hidden)]
+impl Node {
+    #[inline]
+    pub const fn apps(&self) -> Apps<'_> {
+        Apps { node: self }
+    }
+
+    #[inline]
+    pub const fn apps_mut(&mut self) -> AppsMut<'_> {
+        AppsMut { node: self }
+    }
+
+    #[inline]
+    pub const fn users(&self) -> Users<'_> {
+        Users { node: self }
+    }
+
+    #[inline]
+    pub const fn users_mut(&mut self) -> UsersMut<'_> {
+        UsersMut { node: self }
+    }
+
+    #[inline]
+    pub const fn memory(&self) -> MemoryUse<'_> {
+        MemoryUse { node: self }
+    }
+
+    #[inline]
+    pub const fn calling(&mut self) -> Calling<'_> {
+        Calling { node: self }
+    }
+
+    #[inline]
+    pub const fn jobs(&mut self) -> Jobs<'_> {
+        Jobs { node: self }
+    }
+
+    #[inline]
+    pub const fn draining(&mut self) -> Draining<'_> {
+        Draining { node: self }
     }
 }

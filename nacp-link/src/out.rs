@@ -68,7 +68,7 @@ pub(crate) struct Out {
     pub(crate) reports_evidence: bool,
     /// The extension level that the node announces.
     pub(crate) wire: WireLevel,
-    /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
+    /// Set by [`Draining::refuse_calls`](crate::internal::Draining::refuse_calls).
     pub(crate) refuses_calls: bool,
     pub(crate) arena: Arena,
     pub(crate) retained: Retained,

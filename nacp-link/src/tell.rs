@@ -1,4 +1,4 @@
-/// The kind of a reliable message from a job to its caller, for [`Node::tell`](crate::Node::tell).
+/// The kind of a reliable message from a job to its caller, for [`Jobs::tell`](crate::internal::Jobs::tell).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[expect(clippy::exhaustive_enums, reason = "the wire knows these two")]
 pub enum Tell {

@@ -55,7 +55,7 @@ pub enum Transmit {
         /// How to close it.
         how: Close,
     },
-    /// From now on, the peer may switch to compression. Count what that saves in [`Node::savings_counter`](crate::Node::savings_counter).
+    /// From now on, the peer may switch to compression. Count what that saves in [`Apps::savings_counter`](crate::internal::Apps::savings_counter).
     #[doc(hidden)]
     AcceptCompression { peer: PeerId },
     /// Compress what is sent from now on.

@@ -91,7 +91,7 @@ impl Connections {
             #[cfg(feature = "deflate")]
             Transmit::AcceptCompression { peer } => {
                 // The node may have closed the connection since, but its last messages are still read and written.
-                let saved = node.savings_counter(peer).unwrap_or_default();
+                let saved = node.apps().savings_counter(peer).unwrap_or_default();
                 io(peer)?.sender.accept_compression(saved);
             }
             #[cfg(feature = "deflate")]
@@ -107,7 +107,7 @@ impl Connections {
                 if how == Close::Refuse {
                     self.lingering.retain(|io| io.strong_count() > 0);
                     self.lingering.push_back(Arc::downgrade(io));
-                    let is_full = self.lingering.len() > node.max_lingering_peers();
+                    let is_full = self.lingering.len() > node.config().max_lingering_peers();
                     let oldest = self.lingering.pop_front_if(|_| is_full)?;
                     writes.closes.push((oldest.upgrade()?, Close::Abort));
                 }

@@ -91,7 +91,7 @@ impl Dialler {
         node.reauthenticate(now);
         for (app, reconnector) in &mut self.reconnectors {
             // A connection that the app has dialled stays.
-            reconnector.is_logging_in = node.here(app).is_none();
+            reconnector.is_logging_in = node.apps().here(app).is_none();
         }
     }
 
@@ -205,7 +205,8 @@ impl Dialler {
             };
             (reconnector.delays == Delays::All || (reconnector.delays == Delays::Own && app == to))
                 && ((reconnector.holds_requests && has_waited_at_most(Duration::ZERO))
-                    || (reconnector.is_logging_in && has_waited_at_most(node.reconnect_grace())))
+                    || (reconnector.is_logging_in
+                        && has_waited_at_most(node.apps().reconnect_grace())))
                 && node.link_state(app).is_none()
         })
     }

@@ -152,7 +152,7 @@ impl Driver {
         let driver = Arc::new(Self {
             app: endpoint.node().app_id().clone(),
             instance: endpoint.node().instance(),
-            login: AtomicU64::new(endpoint.node().login().0),
+            login: AtomicU64::new(endpoint.node().users().login().0),
             waits: Waits::new(endpoint.node().config()),
             state: Mutex::new(State {
                 endpoint,

@@ -60,7 +60,7 @@ impl Driver {
             let node = state.node();
             (
                 node.max_message_bytes(),
-                node.memory_max(),
+                node.memory().max(),
                 node.config().waits(),
             )
         };
@@ -81,7 +81,7 @@ impl Driver {
         tokio::spawn(writer.run(|_| {}));
         let (channel, source) = self.amend(describe(far));
         let peer = self.attach(channel, Origin::Accepted(source), Weak::new());
-        self.lock().node().set_visitor(peer);
+        self.lock().node().users_mut().set_visitor(peer);
 
         let mut visit = Visit {
             driver: Arc::clone(self),

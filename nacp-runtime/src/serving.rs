@@ -115,7 +115,7 @@ impl Serving {
     /// Responds `forbidden` to the calls that the permissions no longer allow.
     pub(crate) fn revise_rights(&mut self, now: Instant, node: &mut Node, wakes: &mut Wakes) {
         let denied = self.abilities.iter().filter(|(_, run)| {
-            Wish::of(run.kind, &run.name).is_some_and(|wish| !node.may(&run.from, wish))
+            Wish::of(run.kind, &run.name).is_some_and(|wish| !node.users().may(&run.from, wish))
         });
         for request in Vec::from_iter(denied.map(|(request, _)| request.clone())) {
             self.cancel(node, &request, Undelivered::Discarded, wakes);

@@ -30,7 +30,7 @@ impl Ledger {
         let waiting = Waiting {
             task,
             caller: match &lane {
-                Lane::App(app) => io.node.caller(app),
+                Lane::App(app) => io.node.users().caller(app),
                 Lane::Ticks | Lane::Compaction => None,
             },
             fetch: self.fetch(jobs.clone(), Some(lane.clone())),
@@ -95,7 +95,7 @@ impl Ledger {
         self.deferred.missed.entry(request.clone()).or_default();
         // As for a reader, the limit on jobs takes the place of that on open requests.
         if self.deferred.missed.len() <= self.config.max_jobs {
-            io.node.set_exempt(request, true);
+            io.node.jobs().set_exempt(request, true);
         }
     }
 
@@ -110,7 +110,11 @@ impl Ledger {
         let Some(missed) = self.deferred.missed.get_mut(request) else {
             return false;
         };
-        let charge = io.node.account_of(from).map(|it| it.charge(Mailbox::COST));
+        let charge = io
+            .node
+            .memory()
+            .account_of(from)
+            .map(|it| it.charge(Mailbox::COST));
         missed.signals.push(signal.clone(), charge);
         true
     }

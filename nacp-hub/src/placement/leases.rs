@@ -45,7 +45,7 @@ impl Placement {
         let declared = member.iter().flat_map(|(_, decl)| &decl.events);
         let (offers, denied): (Vec<_>, Vec<_>) = declared
             .filter(|entry| ledger.catalog().has_name(&entry.name))
-            .partition(|entry| io.node.may_offer(app, &entry.name));
+            .partition(|entry| io.node.users().may_offer(app, &entry.name));
         if let Some(entry) = denied.first() {
             tracing::warn!(%app, job = %entry.name, "ignoring a worker that may not offer this job: add `offer = [{:?}]` under [apps.{:?}] in the configuration file, or grant it `Allowed::offer`, or the option `workers`", entry.name.as_str(), app.kind().as_ref().unwrap_or(app).as_str());
         }
@@ -114,14 +114,14 @@ impl Placement {
         self.scheduler.handle_tick(app);
         // Its response to `NApp.lease` may be waiting behind a large message, in either direction.
         // So may the introduction that brings its link online. Only its gateway's receipts arrive meanwhile.
-        let activity = io.node.activity(app).or_else(|| {
+        let activity = io.node.apps().activity(app).or_else(|| {
             let link = io.node.link(app).filter(|_| worker.via_gateway)?;
             Some(link.messages_in)
         });
         let before = std::mem::replace(&mut worker.activity, activity);
         let waited = worker.asked_at.map(|at| ledger.now(io) - at);
         if waited.is_some_and(|waited| waited < MAX_TRANSFER) {
-            io.node.probe(io.now, app);
+            io.node.apps_mut().probe(io.now, app);
             if activity
                 .zip(before)
                 .is_some_and(|(now, before)| now != before)

@@ -78,7 +78,9 @@ impl Placement {
             node.request(now, &request, token)
         })?;
         // A restarted worker would run the attempt a second time, from an outdated checkpoint.
-        io.node.set_at_most_once(&attempt.worker, &request.0);
+        io.node
+            .calling()
+            .set_at_most_once(&attempt.worker, &request.0);
         attempt.channel = Channel::Attached {
             request,
             is_join,
@@ -97,6 +99,7 @@ impl Placement {
     pub(crate) fn forward(&mut self, io: &Io, id: JobId, from: &AppId, signal: Signal) {
         let charge = io
             .node
+            .memory()
             .account_of(from)
             .map(|account| account.charge(Mailbox::COST));
         self.mailboxes.entry(id).or_default().push(signal, charge);

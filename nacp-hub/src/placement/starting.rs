@@ -26,7 +26,7 @@ impl Placement {
         let (id, worker) = self.scheduler.next(name, ledger.now(io))?;
         let bytes = ledger.record(id)?.input_bytes();
         let held = self.scheduler.in_transit();
-        if bytes > SMALL_INPUTS && held > 0 && held + bytes > io.node.memory_max() / 4 {
+        if bytes > SMALL_INPUTS && held > 0 && held + bytes > io.node.memory().max() / 4 {
             self.scheduler.wait_for_memory(name);
             return None;
         }

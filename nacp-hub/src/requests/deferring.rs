@@ -120,9 +120,9 @@ impl Hub {
     }
 
     fn run_waiting(&mut self, io: &mut Io, waiting: &Waiting) -> Result<(), Unread> {
-        let previous = io.node.act_as(waiting.caller.clone());
+        let previous = io.node.users_mut().act_as(waiting.caller.clone());
         let result = self.run_task(io, &waiting.task);
-        io.node.act_as(previous);
+        io.node.users_mut().act_as(previous);
         result
     }
 
@@ -177,7 +177,7 @@ impl Hub {
 
     fn run_job_request(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unread> {
         let (running, from) = (&request.running, &request.from);
-        io.node.set_exempt(running, false);
+        io.node.jobs().set_exempt(running, false);
         self.serve_job_request(io, request)
             .inspect_err(|_| self.ledger.hold_request(io, running))?;
         let mut missed = self.ledger.take_missed(running);

@@ -29,7 +29,7 @@ impl Hub {
             let Some(job) = self.ledger.job(id) else {
                 continue;
             };
-            if !io.node.may_offer(app, &job.record.name) {
+            if !io.node.users().may_offer(app, &job.record.name) {
                 self.placement.expect_lingering(io, &self.ledger, id);
                 self.hand_over(io, id, "the worker may no longer run this job");
             } else if is_absent && job.state() == State::Starting {

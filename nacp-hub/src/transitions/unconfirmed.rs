@@ -27,7 +27,7 @@ impl Hub {
                 .reservation
                 .as_ref()
                 .and_then(|it| it.candidate(app).cloned())
-            && io.node.may_offer(app, &record.name)
+            && io.node.users().may_offer(app, &record.name)
         {
             if let Some(mut record) = self.ledger.edit(id) {
                 record.reservation = None;

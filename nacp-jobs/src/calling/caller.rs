@@ -477,7 +477,7 @@ impl Caller {
         self.note_loss(id, &outcome);
         if let Some(call) = self.calls.get(&id)
             && let Some((request, _)) = &call.request
-            && !io.node.withdraw(io.now, call.worker(), request)
+            && !io.node.calling().withdraw(io.now, call.worker(), request)
         {
             self.leave_request(io, id, request.clone());
         }

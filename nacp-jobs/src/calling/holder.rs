@@ -97,7 +97,10 @@ impl Holder {
 
     /// Retries an app's refused requests, or looks for it behind the gateways.
     pub(crate) fn handle_due(&mut self, io: &mut Io, app: &AppId) {
-        if self.queues.wake(io, app) && io.node.link_state(app).is_none() && io.node.has_gateway() {
+        if self.queues.wake(io, app)
+            && io.node.link_state(app).is_none()
+            && io.node.apps().has_gateway()
+        {
             io.probe(app);
         }
     }

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 
 /// Returns the outcome of a request that has waited in vain for an app. A full app is like a slow one, and changes no outcome.
 pub(crate) fn outcome(node: &Node, app: &AppId, reason: Undelivered) -> Outcome {
-    match (reason, node.refusal_by(app)) {
+    match (reason, node.apps().refusal_by(app)) {
         (Undelivered::Timeout, Some(why @ (Reason::Unauthorized | Reason::VersionMismatch))) => {
             let refusal = Failure::new(describe(app, why)).answer(why.as_str());
             Outcome::TimedOutAfterRefusal(Box::new(refusal))

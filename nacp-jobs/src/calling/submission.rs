@@ -101,7 +101,7 @@ impl Submission {
     }
 
     pub(crate) fn login_or_current(&self, node: &Node) -> Login {
-        self.login.unwrap_or_else(|| node.login())
+        self.login.unwrap_or_else(|| node.users().login())
     }
 
     /// Returns whether it only joins a job, and can start none.

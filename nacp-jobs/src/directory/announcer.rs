@@ -23,9 +23,10 @@ pub(crate) struct Announcer {
 impl Announcer {
     pub(crate) fn declare(&mut self, io: &mut Io, decl: Decl) {
         io.node.set_decl(decl);
-        self.payload = Some(io.node.brief_decl().to_payload());
+        self.payload = Some(io.node.apps().own_brief_decl().to_payload());
         for app in io
             .node
+            .apps()
             .online()
             .map(|(app, _)| app.clone())
             .collect::<Vec<_>>()
@@ -36,7 +37,7 @@ impl Announcer {
 
     /// Also called when a link comes online, since its register may have been sent before the change.
     pub(crate) fn announce(&mut self, io: &mut Io, app: &AppId) {
-        let is_listening = |_: &&Payload| io.node.here(app).is_some() && io.is_native(app);
+        let is_listening = |_: &&Payload| io.node.apps().here(app).is_some() && io.is_native(app);
         let Some(payload) = self.payload.as_ref().filter(is_listening) else {
             return;
         };

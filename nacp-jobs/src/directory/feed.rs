@@ -49,7 +49,7 @@ impl Feed {
         read: Seen,
     ) {
         // Permissions may have changed while the request waited.
-        if !io.node.may(&from, Wish::Call(MEMBERS)) {
+        if !io.node.users().may(&from, Wish::Call(MEMBERS)) {
             return io.respond(&request, crate::failure::forbidden());
         }
         if self.log.is_seen(read) {
@@ -60,6 +60,7 @@ impl Feed {
         let entry = |(app, is_online): (AppId, bool)| PageEntry {
             decl: io
                 .node
+                .apps()
                 .member(&app)
                 .filter(|_| is_online)
                 .cloned()
@@ -82,6 +83,7 @@ impl Feed {
         }
         for app in io
             .node
+            .apps()
             .online()
             .map(|(app, _)| app)
             .filter(|app| is_listed(io, app))
@@ -109,10 +111,13 @@ impl Feed {
 
 /// A random id keeps a principal's messages from another user only while it is unknown (specification, 20.2.9).
 fn is_listed(io: &Io, app: &AppId) -> bool {
-    io.node.member(app).is_some_and(|decl| {
+    io.node.apps().member(app).is_some_and(|decl| {
         let mut entries = decl.events.iter().chain(&decl.abilities);
-        !io.node.member_user(app).is_some_and(User::has_principal)
-            || entries.any(|entry| io.node.may_offer(app, &entry.name))
+        !io.node
+            .users()
+            .member_user(app)
+            .is_some_and(User::has_principal)
+            || entries.any(|entry| io.node.users().may_offer(app, &entry.name))
     })
 }
 

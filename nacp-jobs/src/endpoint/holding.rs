@@ -140,10 +140,16 @@ impl Endpoint {
         request: &Request,
         token: Token,
     ) -> Result<Option<MessageId>, Refused> {
-        self.request_as(now, since, self.io.node.login().into(), request, token)
+        self.request_as(
+            now,
+            since,
+            self.io.node.users().login().into(),
+            request,
+            token,
+        )
     }
 
-    /// As [`request`](Self::request), for a call that may be idempotent, or made during an earlier [login](nacp_link::Node::login).
+    /// As [`request`](Self::request), for a call that may be idempotent, or made during an earlier [login](nacp_link::internal::Users::login).
     ///
     /// # Errors
     ///
@@ -166,11 +172,11 @@ impl Endpoint {
         self.io.send_call(now, made, request, token).map(Some)
     }
 
-    /// As [`Node::abandon_call`](nacp_link::Node::abandon_call), with what [`request`](Self::request) has returned.
+    /// As [`Calling::abandon_call`](nacp_link::internal::Calling::abandon_call), with what [`request`](Self::request) has returned.
     #[doc(hidden)]
     pub fn abandon_call(&mut self, now: Instant, to: &AppId, id: Option<&MessageId>, token: Token) {
         if let Some(id) = id {
-            return self.io.node.abandon_call(now, to, id);
+            return self.io.node.calling().abandon_call(now, to, id);
         }
         self.touch(now);
         self.with_holder(|holder, io| holder.cancel_call(io, token));
@@ -189,10 +195,10 @@ impl Endpoint {
         pattern: &Text,
         token: Token,
     ) -> Result<StreamId, Refused> {
-        self.subscribe_as(now, since, self.io.node.login(), to, pattern, token)
+        self.subscribe_as(now, since, self.io.node.users().login(), to, pattern, token)
     }
 
-    /// As [`subscribe`](Self::subscribe), for a subscription that the application has made during this [login](nacp_link::Node::login).
+    /// As [`subscribe`](Self::subscribe), for a subscription that the application has made during this [login](nacp_link::internal::Users::login).
     ///
     /// # Errors
     ///
@@ -210,7 +216,11 @@ impl Endpoint {
         self.touch(now);
         match following(&mut self.holder, &self.io, to) {
             Some(holder) => holder.subscribe(&mut self.io, to, pattern, token, since, login),
-            None => self.io.node.subscribe_as(now, login, to, pattern, token),
+            None => self
+                .io
+                .node
+                .calling()
+                .subscribe_as(now, login, to, pattern, token),
         }
     }
 

@@ -27,7 +27,7 @@ impl Endpoint {
             .as_ref()
             .is_err_and(|it| it.reason == Reason::Forbidden.as_str())
         {
-            self.io.node.count_forbidden();
+            self.io.node.users_mut().count_forbidden();
         }
         plan
     }
@@ -103,7 +103,7 @@ impl Endpoint {
             return Err(Problem::malformed("a key has 1 to 256 bytes"));
         }
         // Each request has a new id, so nobody could find the job again.
-        if self.io.node.is_transient_owner(app) {
+        if self.io.node.users().is_transient_owner(app) {
             let detail = "a key needs a user who can return: the server must name a principal";
             return Err(Problem::new(403, "forbidden", detail));
         }

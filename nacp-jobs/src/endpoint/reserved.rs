@@ -22,7 +22,7 @@ impl Endpoint {
             wire::JOBS => Ok(Some(encode(&self.list(&request.from)))),
             wire::HEALTH => Ok(Some(self.serve_health(request))),
             wire::LINKS => {
-                self.io.node.measure(self.io.now, MEASURED);
+                self.io.node.apps_mut().measure(self.io.now, MEASURED);
                 Ok(Some(encode(&Links::of(&self.io.node))))
             }
             wire::STEER => self.serve_control(request).map(|()| None),
@@ -127,11 +127,11 @@ impl Endpoint {
     }
 
     fn serve_declare(&mut self, request: &Requested) -> Result<Payload, Answer> {
-        if !self
-            .io
-            .node
-            .set_peer_decl(self.io.now, &request.from, decode(&request.payload)?)
-        {
+        if !self.io.node.apps_mut().set_peer_decl(
+            self.io.now,
+            &request.from,
+            decode(&request.payload)?,
+        ) {
             return Err(Answer::rejected("the declaration exceeds `max_decl_bytes`"));
         }
         self.handle_member(&request.from);
@@ -141,6 +141,7 @@ impl Endpoint {
     fn check_may_run(&self, request: &Requested, name: &str) -> Result<(), Answer> {
         self.io
             .node
+            .users()
             .may(&request.from, Wish::Run(name))
             .then_some(())
             .ok_or_else(failure::forbidden)

@@ -73,7 +73,7 @@ impl Endpoint {
         if !self.hub_takes(&event) {
             self.route_to_machines(event, evidence);
         }
-        self.io.node.act_as(None);
+        self.io.node.users_mut().act_as(None);
         None
     }
 

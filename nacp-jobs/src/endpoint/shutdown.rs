@@ -27,7 +27,7 @@ pub(super) struct Delivery {
 }
 
 impl Endpoint {
-    /// As [`Node::wait_delivered`](nacp_link::Node::wait_delivered), and also waits for the results that are still behind a job's parts.
+    /// As [`Draining::wait_delivered`](nacp_link::internal::Draining::wait_delivered), and also waits for the results that are still behind a job's parts.
     pub fn wait_delivered(&mut self, now: Instant, token: Token) {
         self.touch(now);
         self.delivery.get_or_insert_default().tokens.push(token);
@@ -67,7 +67,7 @@ impl Endpoint {
         let shutdown = self.shutdown.get_or_insert_with(|| Shutdown {
             tokens: Vec::new(),
             deadline: (self.io)
-                .after(CONFIRMATION_TIMEOUT.max(self.io.node.longest_response_time())),
+                .after(CONFIRMATION_TIMEOUT.max(self.io.node.apps().longest_response_time())),
             alarm: Alarm::default(),
         });
         shutdown.tokens.extend(token);

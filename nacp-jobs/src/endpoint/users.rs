@@ -20,7 +20,7 @@ impl Endpoint {
     ) {
         let node = &mut self.io.node;
         let answer = match answer.why() {
-            Some(_) => failure::for_user(node, node.requesting_user(request), answer),
+            Some(_) => failure::for_user(node, node.users().requesting_user(request), answer),
             None => answer,
         };
         node.respond(now, request, answer, token);
@@ -32,13 +32,14 @@ impl Endpoint {
         let node = &mut self.io.node;
         if let Event::Request(request) = event
             && request.from != *node.app_id()
-            && node.requesting_user(&request.running).is_none()
+            && node.users().requesting_user(&request.running).is_none()
         {
             self.io.respond(&request.running, failure::forbidden());
             return false;
         }
         if let Event::Request(Requested { running, .. }) | Event::Signal { running, .. } = event {
-            node.act_as(node.departed_caller(running));
+            let caller = node.users().departed_caller(running);
+            node.users_mut().act_as(caller);
         }
         true
     }

@@ -110,7 +110,9 @@ impl Io {
             loopback.events.push_back(Event::Request(requested));
             return Ok(id);
         }
-        self.node.request_as(self.now, login, request, token)
+        self.node
+            .calling()
+            .request_as(self.now, login, request, token)
     }
 
     /// As [`Node::signal`](nacp_link::Node::signal).
@@ -156,15 +158,15 @@ impl Io {
 
     /// As [`abandon`](Self::abandon), and lets an ability's handler know.
     pub(crate) fn abandon_call(&mut self, to: &AppId, request: &super::Outstanding) {
-        self.node.abandon_call(self.now, to, &request.0);
+        self.node.calling().abandon_call(self.now, to, &request.0);
         self.abandon(to, request);
     }
 
-    /// Has the worker end a job's request, as [`Node::abandon_job`](nacp_link::Node::abandon_job) does.
+    /// Has the worker end a job's request, as [`Jobs::abandon_job`](nacp_link::internal::Jobs::abandon_job) does.
     pub(crate) fn abandon_job(&mut self, to: &AppId, request: &MessageId) {
         let is_local = self.is_local(to);
         let Some(loopback) = self.loopback.as_mut().filter(|_| is_local) else {
-            return self.node.abandon_job(self.now, to, request);
+            return self.node.jobs().abandon_job(self.now, to, request);
         };
         if loopback.open.remove(request).is_some() {
             loopback.events.push_back(Event::Cancelled {
@@ -190,7 +192,7 @@ impl Io {
         }
     }
 
-    /// As [`Node::tell`](nacp_link::Node::tell).
+    /// As [`Jobs::tell`](nacp_link::internal::Jobs::tell).
     pub(crate) fn tell(
         &mut self,
         running: &RunningId,
@@ -201,6 +203,7 @@ impl Io {
         let Some(((request, id), loopback)) = local.zip(self.loopback.as_mut()) else {
             return self
                 .node
+                .jobs()
                 .tell(self.now, running, (what, payload), Some(token));
         };
         let call = loopback.token_of(request).ok_or(Undelivered::Discarded)?;
@@ -222,8 +225,11 @@ impl Io {
         token: Option<Token>,
     ) {
         let Some((request, loopback)) = running.as_local().zip(self.loopback.as_mut()) else {
-            let answer =
-                crate::failure::for_user(&self.node, self.node.requesting_user(running), answer);
+            let answer = crate::failure::for_user(
+                &self.node,
+                self.node.users().requesting_user(running),
+                answer,
+            );
             return self.node.respond(self.now, running, answer, token);
         };
         let Some(call) = loopback.open.remove(request) else {

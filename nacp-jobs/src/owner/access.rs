@@ -43,7 +43,7 @@ pub fn payer(scope: Option<&Text>, from: &AppId) -> AppId {
 
 /// Refuses to start a job under a key that no later process could find, since repeating the key would run it again.
 pub fn check_returns(io: &Io, app: &AppId) -> Result<(), Answer> {
-    if !io.node.is_transient_owner(app) {
+    if !io.node.users().is_transient_owner(app) {
         return Ok(());
     }
     let error = "a key needs a user who can return, and this app's id was generated: give it a fixed name, or have the server name a \
@@ -53,11 +53,11 @@ pub fn check_returns(io: &Io, app: &AppId) -> Result<(), Answer> {
 
 pub fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
     let rights = io.node.config().permissions()?;
-    rights.max_priority(io.node.user_of(app)?.subject(), name)
+    rights.max_priority(io.node.users().user_of(app)?.subject(), name)
 }
 
 fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-    match io.node.user_of(app) {
+    match io.node.users().user_of(app) {
         Some(user) => io
             .node
             .config()
@@ -68,11 +68,11 @@ fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
 }
 
 pub fn may_run(io: &Io, app: &AppId, name: &str) -> bool {
-    app == io.node.app_id() || io.node.may(app, Wish::Run(name))
+    app == io.node.app_id() || io.node.users().may(app, Wish::Run(name))
 }
 
 pub fn may_steer(io: &Io, app: &AppId, name: &str) -> bool {
-    app == io.node.app_id() || io.node.may(app, Wish::Steer(name))
+    app == io.node.app_id() || io.node.users().may(app, Wish::Steer(name))
 }
 
 /// Returns whether an app may list every user's jobs of a name.
@@ -130,15 +130,16 @@ pub fn may_oversee(io: &Io, app: &AppId, action: JobAction, job: Subject<'_>) ->
 
 /// Returns whether a job belongs to an app's user, whether or not the app waits for it.
 pub(crate) fn is_own(io: &Io, app: &AppId, scope: Option<&Text>, from: &AppId) -> bool {
+    let users = io.node.users();
     let has_submitted = || {
-        io.node.user_of(app).is_some_and(|user| match scope {
+        users.user_of(app).is_some_and(|user| match scope {
             // Any stranger can take another's id.
             Some(_) => user.role() == Role::Local && from == app,
             None => {
                 from == app
                     || from
                         .kind()
-                        .is_some_and(|it| io.node.owner_of(user) == Some(it))
+                        .is_some_and(|it| users.owner_of(user) == Some(it))
             }
         })
     };

@@ -162,7 +162,7 @@ impl Readers {
     ) -> ReaderId {
         // The limits on keyed jobs bound one reader of each, and its caller may have dropped the handle long ago.
         if is_joined.is_some() && self.of(job).next().is_none() {
-            io.node.set_exempt(&request.running, true);
+            io.node.jobs().set_exempt(&request.running, true);
         }
         let id = ReaderId(io.next_id());
         let reader = Reader {
@@ -277,7 +277,7 @@ impl Readers {
         self.all.values().any(|reader| {
             reader.ending.is_some()
                 && !reader.status.is_read_only
-                && !io.node.is_long_offline(io.now, &reader.from)
+                && !io.node.apps().is_long_offline(io.now, &reader.from)
         })
     }
 
@@ -346,7 +346,11 @@ impl Readers {
             io.progress(&reader.running, &item.payload);
             return;
         }
-        let account = io.node.account_of(&reader.from).filter(|_| is_lagging);
+        let account = io
+            .node
+            .memory()
+            .account_of(&reader.from)
+            .filter(|_| is_lagging);
         let charge = account.map(|account| account.charge(item.payload.len() as u64));
         reader.items.push_back((item.clone(), charge));
         let first = usize::from(reader.is_item_in_flight);
@@ -487,7 +491,7 @@ impl Readers {
         };
         if reader.ending.is_some() {
             // Its job no longer counts against a limit.
-            io.node.set_exempt(&reader.running, false);
+            io.node.jobs().set_exempt(&reader.running, false);
         }
         if !reader.send_status(io, id) {
             self.blocked.insert((reader.from.clone(), id));

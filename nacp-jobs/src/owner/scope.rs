@@ -23,8 +23,8 @@ pub const fn local() -> Text {
 
 /// Returns the scope of the jobs that an app starts. One without a user is refused before that.
 pub fn of(io: &Io, app: &AppId) -> Text {
-    let user = io.node.user_of(app);
-    match user.and_then(|user| io.node.owner_of(user)) {
+    let user = io.node.users().user_of(app);
+    match user.and_then(|user| io.node.users().owner_of(user)) {
         Some(owner) => Text::format(format_args!("{MARK}{}", owner.as_str())),
         None if user.map(User::role) == Some(Role::Local) || app == io.node.app_id() => local(),
         None => Text::from_static(STRANGERS),
@@ -33,12 +33,17 @@ pub fn of(io: &Io, app: &AppId) -> Text {
 
 /// Returns the earlier scopes in which an app finds a key that its own lacks, in order.
 pub fn earlier(io: &Io, app: &AppId) -> impl Iterator<Item = Option<Text>> + use<> {
-    let user = io.node.user_of(app);
+    let user = io.node.users().user_of(app);
     let padded = user.and_then(User::id).map(|user| {
         let padding = ".".repeat(AppId::MAX_BYTES - user.as_str().len());
         Text::format(format_args!("{}|{padding}", user.as_str()))
     });
-    let shared = user.and_then(|user| io.node.owner_of(user).filter(|it| it != user.subject()));
+    let shared = user.and_then(|user| {
+        io.node
+            .users()
+            .owner_of(user)
+            .filter(|it| it != user.subject())
+    });
     let names = shared.into_iter().chain([app.clone()]);
     // An app must not reach a present scope by taking it for its id.
     let private = names
@@ -62,7 +67,7 @@ pub fn is_reached(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
 
 /// Returns whether an app reaches an earlier scope only by its id. It may be a tenant's name, so the jobs of other apps in it are not this one's.
 pub fn is_claimed(io: &Io, app: &AppId, scope: Option<&Text>) -> bool {
-    let owner = || io.node.owner_of(io.node.user_of(app)?);
+    let owner = || io.node.users().owner_of(io.node.users().user_of(app)?);
     scope.is_some_and(|it| it == app.as_str()) && owner().as_ref() != Some(app)
 }
 

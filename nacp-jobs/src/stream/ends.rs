@@ -62,7 +62,7 @@ impl Streams {
             && let Some(entry) = self.entries.change(owner)
             && !self
                 .values
-                .admit(&entry.app, owner, MemoryMax(io.node.memory_max()))
+                .admit(&entry.app, owner, MemoryMax(io.node.memory().max()))
         {
             // Its turn wakes it too.
             entry.writer = Some(WriterWait::End);
@@ -103,7 +103,7 @@ impl Streams {
         }
         // A driver lets many senders write before the next review, each with the limit of its last one.
         if entry.pair.sender().unsent() / MIN_WINDOW > before / MIN_WINDOW
-            && !MemoryMax(io.node.memory_max()).allows_late_charges(pairs)
+            && !MemoryMax(io.node.memory().max()).allows_late_charges(pairs)
         {
             entry.account(&io.node, &mut self.holdings);
             written.is_writable = entry.has_room();

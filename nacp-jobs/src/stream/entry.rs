@@ -257,9 +257,12 @@ impl Entry {
 
     /// Applies the present limits, and updates the charges.
     pub(super) fn account(&mut self, node: &Node, holdings: &mut Holdings) {
-        if let Some(link) = node.account_of(&self.app) {
+        if let Some(link) = node.memory().account_of(&self.app) {
             holdings.assign(&mut self.charges, &self.app, link);
-            let native = node.native_of(&self.app).filter(|_| self.pair.is_open());
+            let native = node
+                .apps()
+                .native_of(&self.app)
+                .filter(|_| self.pair.is_open());
             let max_unsent = holdings.budget(node, &self.charges).unsent();
             self.pair
                 .set_limits(max_unsent, native.map(|it| it.max_message_bytes));

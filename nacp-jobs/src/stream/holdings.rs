@@ -73,8 +73,8 @@ impl Holdings {
 
     /// Returns whether one more call leaves all pairs their smallest buffers. A few fit whatever the peers hold.
     pub(super) fn has_room_for_call(&self, node: &Node, calls: u64) -> bool {
-        let max = MemoryMax(node.memory_max());
-        max.allows_usage(node.memory_used() + self.headroom.used() + MIN_PAIR)
+        let max = MemoryMax(node.memory().max());
+        max.allows_usage(node.memory().used() + self.headroom.used() + MIN_PAIR)
             || max.is_modest((calls + 1) * MIN_PAIR)
     }
 
@@ -132,7 +132,7 @@ impl Holdings {
 
     pub(super) fn first_window(&mut self, node: &Node, app: &AppId, widest: u64) -> u64 {
         let mut charges = self.add_pair();
-        if let Some(link) = node.account_of(app) {
+        if let Some(link) = node.memory().account_of(app) {
             self.assign(&mut charges, app, link);
         }
         self.budget(node, &charges).first_window(widest)
@@ -149,10 +149,10 @@ impl Holdings {
             link.payer().unwrap_or(link).used()
         });
         Budget {
-            max: MemoryMax(node.memory_max()),
+            max: MemoryMax(node.memory().max()),
             max_window: self.max_window,
             node: Usage {
-                charged: node.memory_used().saturating_sub(buffered),
+                charged: node.memory().used().saturating_sub(buffered),
                 unused_credit: self.unused_credit.used() - unused,
             },
             app: Usage {

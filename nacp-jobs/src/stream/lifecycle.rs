@@ -201,7 +201,7 @@ impl Streams {
         let Some(entry) = self.entries.change(StreamOwner::Run(run)) else {
             return;
         };
-        if !io.node.is_long_offline(io.now, &entry.app) {
+        if !io.node.apps().is_long_offline(io.now, &entry.app) {
             return io.wake_after(DRAIN_CHECK, Timer::StreamDrain(run));
         }
         entry.pair.disconnect();

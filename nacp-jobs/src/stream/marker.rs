@@ -24,7 +24,7 @@ pub(super) struct Marker {
 impl Marker {
     pub(super) fn handle_sent(&mut self, io: &mut Io, app: &AppId) {
         if self.alarm.deadline().is_none() {
-            self.start(io, app, FIRST_WAIT.max(io.node.response_time(app)));
+            self.start(io, app, FIRST_WAIT.max(io.node.apps().response_time(app)));
         }
     }
 
@@ -53,7 +53,8 @@ impl Marker {
     /// Returns `None` if the link has no room for it.
     pub(super) fn send(io: &mut Io, app: &AppId) -> Option<Outstanding> {
         io.send(Purpose::Segment(app.clone()), |node, now, token| {
-            node.send_segment(now, app, Payload::byte_string(Vec::new()), true, token)
+            node.jobs()
+                .send_segment(now, app, Payload::byte_string(Vec::new()), true, token)
         })
         .ok()
     }

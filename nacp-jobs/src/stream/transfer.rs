@@ -61,7 +61,7 @@ impl LinkUse {
         let bytes = (self.cancels.len() * CANCEL_COST + self.flight.len() * SEGMENT_COST) as u64;
         match &mut self.charge {
             Some(charge) => charge.resize(bytes),
-            None => self.charge = node.account_of(app).map(|link| link.charge(bytes)),
+            None => self.charge = node.memory().account_of(app).map(|link| link.charge(bytes)),
         }
     }
 
@@ -139,7 +139,7 @@ impl LinkUse {
         for lost in self.flight.take_overtaken(io.now, acknowledged) {
             let (id, token) = lost.message;
             io.take(token);
-            io.node.withdraw_segment(io.now, app, &id);
+            io.node.jobs().withdraw_segment(io.now, app, &id);
             // Another message may have waited for its room in the relay window.
             io.emit(Effect::Transmit);
             self.handle_lost(entries, lost.content);
@@ -149,8 +149,8 @@ impl LinkUse {
 
 /// Returns the limits of a link that is online, as far as memory allows them.
 fn limits_of(node: &Node, app: &AppId) -> Option<SegmentLimits> {
-    let limits = node.segment_limits(app)?;
-    Some(MemoryMax(node.memory_max()).restrict(limits, node.memory_used()))
+    let limits = node.apps().segment_limits(app)?;
+    Some(MemoryMax(node.memory().max()).restrict(limits, node.memory().used()))
 }
 
 impl Streams {
@@ -171,7 +171,8 @@ impl Streams {
         {
             let is_urgent = is_awaited || route.flight.is_filling(&limits, content.len());
             let sent = io.send(Purpose::Segment(app.clone()), |node, now, token| {
-                node.send_segment(now, app, payload, is_urgent, token)
+                node.jobs()
+                    .send_segment(now, app, payload, is_urgent, token)
             });
             let refused = match sent {
                 Ok(message) => {
@@ -338,7 +339,7 @@ impl Streams {
         let role = self.entries.all.get(&last).map(|entry| &entry.role);
         let is_finished = matches!(role, Some(Role::Caller(calling)) if calling.is_finished);
         if self.holdings.pairs_of(app) > usize::from(is_finished) {
-            io.node.check_link(io.now, app);
+            io.node.apps_mut().check_link(io.now, app);
         }
     }
 

@@ -39,8 +39,8 @@ impl Attempt {
         Self {
             key,
             number,
-            via_gateway: io.node.here(hub).is_none(),
-            user: io.node.user_of(hub).cloned(),
+            via_gateway: io.node.apps().here(hub).is_none(),
+            user: io.node.users().user_of(hub).cloned(),
             ..Self::default()
         }
     }
@@ -59,7 +59,7 @@ impl Attempt {
 
     /// Returns `false` if the hub's id may have passed to another user.
     pub(super) fn has_same_user(&self, io: &Io, hub: &AppId) -> bool {
-        io.node.user_of(hub) == self.user.as_ref()
+        io.node.users().user_of(hub) == self.user.as_ref()
     }
 
     pub(super) const fn is_released(&self) -> bool {

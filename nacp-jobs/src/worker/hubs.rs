@@ -107,10 +107,10 @@ impl Hubs {
 
     pub(super) fn handle_silent(&mut self, io: &mut Io, hub: &AppId) {
         let silence = self.silence.remove(hub);
-        match silence.filter(|_| io.node.is_receiving(io.now, hub)) {
+        match silence.filter(|_| io.node.apps().is_receiving(io.now, hub)) {
             // The lease request waits behind a large message, and only probes tell the hub that this is arriving.
             Some((_, interval)) => {
-                io.node.probe(io.now, hub);
+                io.node.apps_mut().probe(io.now, hub);
                 self.await_lease(io, hub, interval);
             }
             // This one has an ACK timeout, which detects a frozen hub.

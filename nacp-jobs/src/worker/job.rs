@@ -246,7 +246,7 @@ impl Job {
             Some(key) => {
                 access::allows_by_key(io, app, JobAction::Watch, &key, Some(&self.header.from))
             }
-            None => io.node.may(app, Wish::Run(&self.name)),
+            None => io.node.users().may(app, Wish::Run(&self.name)),
         }
     }
 

@@ -256,7 +256,8 @@ impl Runs {
         let request = &readers.of(id).next()?.1.running;
         Some(if is_part {
             io.send(Purpose::Part(token), |node, now, token| {
-                node.tell(now, request, (Tell::Part, payload), Some(token))
+                node.jobs()
+                    .tell(now, request, (Tell::Part, payload), Some(token))
             })
             .map(drop)
         } else {

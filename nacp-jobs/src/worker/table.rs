@@ -63,9 +63,10 @@ impl JobTable {
         request: &Requested,
         argument: Payload,
     ) -> Unfinished {
-        let user = io.node.user_of(&request.from);
+        let user = io.node.users().user_of(&request.from);
         let shares = |user: &&User| {
             io.node
+                .users()
                 .owner_of(user)
                 .is_some_and(|it| it != *user.subject())
         };

@@ -44,12 +44,6 @@ impl Node {
         }
     }
 
-    /// Returns the declarations as a register carries them.
-    #[doc(hidden)]
-    pub const fn brief_decl(&self) -> &Decl {
-        &self.brief_decl
-    }
-
     /// Returns whether an app's declarations exceed the limit. It logs that, since the reason `limit-reached` names no limit.
     pub(super) fn declares_too_much(&mut self, app: &AppId, decl: &Decl) -> bool {
         let (bytes, limit) = (decl.encoded_len(), self.config.max_decl_bytes);

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use nacp_proto::{AppId, MessageId};
 
 use super::Node;
+use super::ending::Phase;
 use crate::ids::LinkKey;
-use crate::link::Link;
 use crate::timers::{Alarm, Timer};
 use crate::{Cause, LinkState, RunningId, Token};
 
 /// An app that is offline for longer is not waited for. Among many apps one is always gone, and would prolong every deploy.
-const SHORT_OUTAGE: Duration = Duration::from_secs(15);
+pub(super) const SHORT_OUTAGE: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 pub(super) struct Delivery {
@@ -22,64 +22,82 @@ pub(super) struct Delivery {
     alarm: Alarm,
 }
 
-/// # Draining
-impl Node {
+/// The commands of an app that drains, and of one that leaves it.
+#[derive(Debug)]
+pub struct Draining<'a> {
+    pub(super) node: &'a mut Node,
+}
+
+impl Draining<'_> {
+    /// Refuses new ability calls from now on, as unavailable, so that the running ones can finish before a shutdown. Jobs and
+    /// the protocol's own `NApp.` abilities are not affected.
+    pub const fn refuse_calls(self) {
+        self.node.out.refuses_calls = true;
+    }
+
+    /// Promises that an unanswered request has not started and never will. An unregister then gives it back to its caller.
+    pub fn set_unstarted(self, running: &RunningId) {
+        let link = self.node.links.get_mut(running.link);
+        if let Some(link) = link.filter(|link| link.session().is_current(running)) {
+            link.set_unstarted(&running.request);
+        }
+    }
+
     /// Settles the token when the responses that are queued now have been acknowledged, or their links have been dropped or
-    /// offline for 15 s. That is noticed in [`poll_transmit`](Self::poll_transmit).
-    pub fn wait_delivered(&mut self, now: Instant, token: Token) {
+    /// offline for 15 s. That is noticed in [`poll_transmit`](Node::poll_transmit).
+    pub fn wait_delivered(self, now: Instant, token: Token) {
         self.wait_delivered_except(now, token, &|_| false);
     }
 
     /// As [`wait_delivered`](Self::wait_delivered), without the responses whose own token `is_optional` accepts.
-    #[doc(hidden)]
     pub fn wait_delivered_except(
-        &mut self,
+        self,
         now: Instant,
         token: Token,
         is_optional: &dyn Fn(Token) -> bool,
     ) {
-        self.out.set_now(now);
+        self.node.out.set_now(now);
         let mut responses = Vec::new();
-        for (key, link) in self.links.iter_mut() {
+        for (key, link) in self.node.links.iter_mut() {
             let before = responses.len();
             let all = link.outbound().responses();
             let awaited = all.filter(|it| !it.token.is_some_and(is_optional));
             responses.extend(awaited.map(|it| (key, it.id.clone())));
             if responses.len() > before
-                && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
+                && let Some(peer) = link.peer().and_then(|peer| self.node.peers.get_mut(peer))
             {
                 // The app would otherwise defer its ACKs for up to 500 ms.
-                link.probe(peer, &mut self.out);
+                link.probe(peer, &mut self.node.out);
             }
         }
-        let delivery = self.delivery.get_or_insert_with(|| {
+        let delivery = self.node.delivery.get_or_insert_with(|| {
             Box::new(Delivery {
                 tokens: Vec::new(),
                 responses: Vec::new(),
-                began: self.out.now(),
+                began: self.node.out.now(),
                 alarm: Alarm::of(Timer::Delivery),
             })
         });
         delivery.tokens.push(token);
         delivery.responses = responses;
-        self.check_delivery();
+        self.node.check_delivery();
     }
 
-    /// Returns whether an app has been offline for too long for a drain to wait for it.
-    #[doc(hidden)]
-    pub fn is_long_offline(&self, now: Instant, app: &AppId) -> bool {
-        let since = self.links.of(app).and_then(Link::offline_since);
-        since.is_some_and(|since| since + SHORT_OUTAGE <= now)
+    /// Lets a later [`terminate`](Node::terminate) flush for this long instead, but at least for one response timeout.
+    pub const fn set_flush_limit(self, limit: Duration) {
+        if let Phase::Running { flush_limit } = &mut self.node.phase {
+            *flush_limit = Some(limit);
+        }
     }
 
     /// Lets the node close its present connection to an app if that drains and the link is idle. The link then goes offline with
     /// [`Cause::PeerDraining`], and the driver must dial again. Call it after each successful attempt.
     ///
     /// It has no effect unless this node has dialled the connection, and neither side is a gateway.
-    pub fn leave_on_drain(&mut self, app: &AppId) {
-        let is_gateway = self.is_gateway();
-        if let Some((_, link)) = self.links.find_mut(app)
-            && let Some(peer) = link.own_peer().and_then(|peer| self.peers.get(peer))
+    pub fn leave_on_drain(self, app: &AppId) {
+        let is_gateway = self.node.is_gateway();
+        if let Some((_, link)) = self.node.links.find_mut(app)
+            && let Some(peer) = link.own_peer().and_then(|peer| self.node.peers.get(peer))
             && peer.is_dialled()
             && !(is_gateway || link.session().is_gateway())
         {
@@ -87,25 +105,18 @@ impl Node {
         }
     }
 
-    /// Returns whether the link is offline because it has [left](Self::leave_on_drain) a drain. That holds until it is online again.
-    ///
-    /// The driver resets its reconnect backoff once for each departure, because departures have their own, which is spent online.
-    #[doc(hidden)]
-    pub fn has_departed(&self, app: &AppId) -> bool {
-        self.links.of(app).is_some_and(Link::has_departed)
-    }
-
     /// Declares that the caller of an unanswered request sends it again if it is interrupted. It then does not keep this node from
     /// [leaving](Self::leave_on_drain).
-    #[doc(hidden)]
-    pub fn set_reopenable(&mut self, running: &RunningId) {
-        let link = self.links.get_mut(running.link);
+    pub fn set_reopenable(self, running: &RunningId) {
+        let link = self.node.links.get_mut(running.link);
         if let Some(link) = link.filter(|link| link.session().is_current(running)) {
-            link.set_reopenable(&running.request, &mut self.out);
-            self.update_touched();
+            link.set_reopenable(&running.request, &mut self.node.out);
+            self.node.update_touched();
         }
     }
+}
 
+impl Node {
     pub(super) fn depart(&mut self, key: LinkKey) {
         let Some(link) = self.links.get_mut(key) else {
             return;

@@ -9,7 +9,7 @@ use crate::farewell::Farewell;
 use crate::ids::LinkKey;
 use crate::link::Flush;
 use crate::timers::{Alarm, Timer};
-use crate::{Cause, DialError, Event, Leftovers, LinkState, RunningId, Token};
+use crate::{Cause, DialError, Event, Leftovers, LinkState, Token};
 
 /// The progress of a shutdown.
 #[derive(Debug)]
@@ -29,22 +29,6 @@ pub(super) enum Phase {
 
 /// # Disconnecting and terminating
 impl Node {
-    /// Refuses new ability calls from now on, as unavailable, so that the running ones can finish before a shutdown. Jobs and
-    /// the protocol's own `NApp.` abilities are not affected.
-    #[doc(hidden)]
-    pub const fn refuse_calls(&mut self) {
-        self.out.refuses_calls = true;
-    }
-
-    /// Promises that an unanswered request has not started and never will. An unregister then gives it back to its caller.
-    #[doc(hidden)]
-    pub fn set_unstarted(&mut self, running: &RunningId) {
-        let link = self.links.get_mut(running.link);
-        if let Some(link) = link.filter(|link| link.session().is_current(running)) {
-            link.set_unstarted(&running.request);
-        }
-    }
-
     /// Unregisters from an app after the messages already queued, and cancels any connection attempt. New sends fail
     /// with `peer-gone`. The token settles when the link is dropped: on the response, at the timeouts of
     /// [`terminate`](Self::terminate), or at once if the link is offline or unknown. It settles as `peer-gone` if the app may
@@ -131,14 +115,6 @@ impl Node {
         }
         self.link_dropped();
         self.update_touched();
-    }
-
-    /// Lets a later [`terminate`](Self::terminate) flush for this long instead, but at least for one response timeout.
-    #[doc(hidden)]
-    pub const fn set_flush_limit(&mut self, limit: Duration) {
-        if let Phase::Running { flush_limit } = &mut self.phase {
-            *flush_limit = Some(limit);
-        }
     }
 
     /// Returns the events that the termination has left. The node knows nothing of jobs and handlers.

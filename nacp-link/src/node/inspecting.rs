@@ -1,15 +1,12 @@
 //! Snapshots of the node and its links.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use nacp_proto::{AppId, PeerInfo};
+use nacp_proto::AppId;
 use nacp_queue::Load;
 
 use super::Node;
 use crate::link::Link;
 use crate::peer::Stage;
-use crate::{DialId, LinkInfo, LinkState, NodeInfo, PeerId, Totals};
+use crate::{LinkInfo, LinkState, NodeInfo, PeerId, Totals};
 
 /// # Inspecting
 impl Node {
@@ -53,81 +50,9 @@ impl Node {
         self.links.of(app).map(|link| self.link_info(link))
     }
 
-    /// Returns the argument and the headers of the request that a link will replay first, if that has been transmitted and is not acknowledged.
-    #[doc(hidden)]
-    pub fn oldest_request(
-        &self,
-        app: &AppId,
-    ) -> Option<(nacp_proto::Payload, nacp_proto::Headers)> {
-        self.links.of(app)?.outbound().oldest_request()
-    }
-
-    /// Returns the directly connected apps and their register information.
-    pub fn online(&self) -> impl Iterator<Item = (&AppId, &PeerInfo)> {
-        let links = self.links.iter();
-        links.filter_map(|(_, link)| Some((link.app(), self.here(link.app())?)))
-    }
-
-    /// Returns the register information of a directly connected app.
-    #[doc(hidden)]
-    pub fn here(&self, app: &AppId) -> Option<&PeerInfo> {
-        let link = self.links.of(app)?;
-        let is_here = link.state() == LinkState::Online && link.gateway().is_none();
-        let info = link.session().info();
-        info.filter(|_| is_here && !link.is_visit())
-    }
-
-    /// Returns the app that an attempt is dialling, once its name is known.
-    #[doc(hidden)]
-    pub fn dial_target(&self, dial: DialId) -> Option<&AppId> {
-        self.dials.target(dial)
-    }
-
-    /// Returns this node's native gateways that are online.
-    pub fn gateways(&self) -> impl Iterator<Item = &AppId> {
-        let keys = self.gateways.all().iter();
-        let links = keys.filter_map(|key| self.links.get(*key));
-        links.filter_map(|link| {
-            let info = self.here(link.app())?;
-            info.native.is_some().then(|| link.app())
-        })
-    }
-
-    /// Returns whether the node routes through any gateway, native or foreign, online or offline.
-    #[doc(hidden)]
-    pub fn has_gateway(&self) -> bool {
-        !self.gateways.all().is_empty()
-    }
-
-    /// Returns how long an offline link is kept.
-    pub fn reconnect_grace(&self) -> Duration {
-        self.config.reconnect_grace
-    }
-
-    /// Returns the most that a link's backlog holds.
-    #[doc(hidden)]
-    pub fn backlog_caps(&self) -> Load {
-        Load {
-            count: self.config.queue_max_count,
-            bytes: self.config.queue_max_bytes,
-        }
-    }
-
     /// Whether it forwards messages between other apps.
     pub fn is_gateway(&self) -> bool {
         self.config.is_gateway
-    }
-
-    /// Returns how many messages to a connection's app are queued or unacknowledged.
-    #[doc(hidden)]
-    pub fn unacknowledged(&self, peer: PeerId) -> usize {
-        self.link_at(peer).map_or(0, |link| link.outbound().len())
-    }
-
-    /// Returns whether more messages to a connection's app are likely to follow soon, so that delaying a write may batch them.
-    #[doc(hidden)]
-    pub fn is_busy(&self, peer: PeerId) -> bool {
-        self.link_at(peer).is_some_and(Link::is_busy)
     }
 
     #[inline]
@@ -148,12 +73,6 @@ impl Node {
         let peer = link.peer().and_then(|peer| self.peers.get(peer));
         let bytes_saved = peer.and_then(|peer| peer.bytes_saved());
         link.info(gateway.map(|gateway| gateway.app().clone()), bytes_saved)
-    }
-
-    /// Returns where a transport adds up the bytes that compression saves on a connection.
-    #[doc(hidden)]
-    pub fn savings_counter(&self, peer: PeerId) -> Option<Arc<std::sync::atomic::AtomicI64>> {
-        self.peers.get(peer)?.savings_counter().cloned()
     }
 
     /// Returns the counters since the node was created.

@@ -1,14 +1,14 @@
 //! Signs of life of linked apps (specification, sections 4.3, 4.7 and 4.8).
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use nacp_proto::{AppId, Body, Decoded};
+use nacp_proto::{Body, Decoded};
 
 use super::Node;
 use crate::ids::LinkKey;
-use crate::link::{Deferral, Link};
+use crate::link::Deferral;
 use crate::peer::{RECEIPT, Stage};
-use crate::{Cause, LinkState, PeerId};
+use crate::{Cause, PeerId};
 
 /// # Liveness
 impl Node {
@@ -120,58 +120,9 @@ impl Node {
         self.take_offline(key, cause);
     }
 
-    /// Returns a counter that changes whenever anything arrives from an app: a message of any type, more bytes of an
-    /// incomplete one on the app's own connection, or its gateway's report of such bytes. `None` unless the link is online.
-    #[doc(hidden)]
-    pub fn activity(&self, app: &AppId) -> Option<u64> {
-        let link = self.links.of(app)?;
-        (link.state() == LinkState::Online).then(|| link.liveness().activity())
-    }
-
-    /// Sends an app a heartbeat that overtakes large messages, so that the [`activity`](Self::activity) changes on both sides.
-    /// It works with heartbeats disabled, and never takes the link offline.
-    ///
-    /// Nothing is sent unless the link is online. An unacknowledged probe suppresses further ones for up to
-    /// [`Config::ack_timeout`](crate::Config::ack_timeout), except while a transfer on the route may be delaying it.
-    #[doc(hidden)]
-    pub fn probe(&mut self, now: Instant, app: &AppId) {
-        self.out.set_now(now);
-        if let Some((_, link)) = self.links.find_mut(app)
-            && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
-        {
-            link.probe(peer, &mut self.out);
-        }
-    }
-
-    /// Sends an app its next heartbeat now, so that a silent link goes offline after [`Config::ack_timeout`](crate::Config::ack_timeout).
-    ///
-    /// Nothing is sent if the link is not online, a heartbeat is unanswered, or heartbeats are disabled.
-    #[doc(hidden)]
-    pub fn check_link(&mut self, now: Instant, app: &AppId) {
-        self.out.set_now(now);
-        if let Some(key) = self.links.key(app) {
-            self.beat_early(key);
-        }
-    }
-
-    /// Returns how long a response of an app may take, going by the measured round trips. It is at most
-    /// [`Config::ack_timeout`], and zero if none is known.
-    #[doc(hidden)]
-    pub fn response_time(&self, app: &AppId) -> Duration {
-        self.links
-            .of(app)
-            .map_or(Duration::ZERO, Link::response_time)
-    }
-
-    /// Returns the longest [`response_time`](Self::response_time) of all links.
-    #[doc(hidden)]
-    pub fn longest_response_time(&self) -> Duration {
-        let times = self.links.iter().map(|(_, link)| link.response_time());
-        times.max().unwrap_or_default()
-    }
-
     /// Reports a change of network. Each connection must then answer a heartbeat within [`Config::takeover_probe`](crate::Config::takeover_probe), or three of its
-    /// round trips if that is longer, up to [`Config::ack_timeout`](crate::Config::ack_timeout). If `takeover_probe` is zero, this acts as [`check_link`](Self::check_link).
+    /// round trips if that is longer, up to [`Config::ack_timeout`](crate::Config::ack_timeout).
+    /// If `takeover_probe` is zero, each link only sends its next heartbeat now.
     pub fn handle_network_changed(&mut self, now: Instant) {
         self.out.set_now(now);
         let connected = self
@@ -204,13 +155,5 @@ impl Node {
         {
             link.check(peer, &mut self.out);
         }
-    }
-
-    /// Returns whether an incomplete message has lately been arriving on an app's route: its own connection, or its gateway's.
-    #[doc(hidden)]
-    pub fn is_receiving(&self, now: Instant, app: &AppId) -> bool {
-        let route = self.links.of(app).and_then(Link::peer);
-        let peer = route.and_then(|peer| self.peers.get(peer));
-        peer.is_some_and(|peer| peer.is_receiving(now))
     }
 }

@@ -1,6 +1,7 @@
 //! Memory accounting across links (specification, section 6).
 
-use nacp_proto::{Account, AppId, Close, Decoded, Headers, MessageType, Payload};
+use nacp_proto::{Account, AppId, Close, Decoded, Headers, MessageType};
+use nacp_queue::Load;
 
 use super::Node;
 use crate::consumer::{Accounts, Consumer};
@@ -8,9 +9,8 @@ use crate::ids::LinkKey;
 use crate::link::{Link, cost_of_handler};
 use crate::peer::Stage;
 use crate::report::Reason;
-use crate::retained::{ArgumentCharge, MIN_RETAINED};
 use crate::sharing::Sharing;
-use crate::{Answer, Cause, Config, HandlerCharge, PeerId, Requested, RunningId};
+use crate::{Cause, Config, HandlerCharge, PeerId, RunningId};
 
 /// Relayed bytes that may wait for a destination even when memory is short.
 const RELAY_ALLOWANCE: u64 = 64 << 10;
@@ -120,56 +120,59 @@ impl Memory {
     }
 }
 
+/// The memory that a node holds for other apps, and its limits.
+#[derive(Debug, Clone, Copy)]
+pub struct MemoryUse<'a> {
+    pub(super) node: &'a Node,
+}
+
+impl<'a> MemoryUse<'a> {
+    /// Returns the effective [`Config::memory_max`], in bytes.
+    pub fn max(self) -> u64 {
+        self.node.config.memory_limit()
+    }
+
+    /// Returns the bytes that count against [`max`](Self::max) now, without the arguments that handlers have decoded
+    /// and those of keyed jobs. [`NodeInfo::memory`](crate::NodeInfo::memory) includes them.
+    pub fn used(self) -> u64 {
+        self.node.memory.used()
+    }
+
+    /// Returns the most that a link's backlog holds.
+    pub fn backlog_caps(self) -> Load {
+        Load {
+            count: self.node.config.queue_max_count,
+            bytes: self.node.config.queue_max_bytes,
+        }
+    }
+
+    /// Returns the account that is charged for memory held for an app, including memory outside the node.
+    pub fn account_of(self, app: &AppId) -> Option<&'a Account> {
+        self.node.links.of(app).map(|link| link.memory().account())
+    }
+
+    /// Returns why an app may not send an argument, of which `uncharged` bytes are not yet charged to it.
+    pub fn shortage(self, app: &AppId, uncharged: u64) -> Option<&'static str> {
+        let memory = self.node.links.of(app)?.memory();
+        memory.shortage_to_retain(app, uncharged, &self.node.out.retained)
+    }
+
+    /// Returns whose share of the memory an app uses.
+    pub fn consumer_of(self, app: &AppId) -> Option<Consumer> {
+        Some(self.node.links.of(app)?.memory().consumer(app))
+    }
+}
+
 /// # Memory
 impl Node {
-    /// Returns the effective [`Config::memory_max`], in bytes.
-    pub fn memory_max(&self) -> u64 {
-        self.config.memory_limit()
-    }
-
-    /// Returns the bytes that count against [`memory_max`](Self::memory_max) now, without the arguments that handlers have decoded
-    /// and those of keyed jobs. [`NodeInfo::memory`](crate::NodeInfo::memory) includes them.
-    pub fn memory_used(&self) -> u64 {
-        self.memory.used()
-    }
-
     /// Returns the size of the largest message that other apps may send to this one, in bytes.
     pub fn max_message_bytes(&self) -> u64 {
-        self.config.max_message_bytes.min(self.memory_max() / 8)
+        self.config.max_message_bytes.min(self.memory().max() / 8)
     }
 
     /// Returns the account that is charged for memory held for a connection.
     pub fn account(&self, peer: PeerId) -> Option<&Account> {
         self.peers.get(peer).map(|peer| peer.account())
-    }
-
-    /// Returns the account that is charged for memory held for an app, including memory outside the node.
-    #[doc(hidden)]
-    pub fn account_of(&self, app: &AppId) -> Option<&Account> {
-        self.links.of(app).map(|link| link.memory().account())
-    }
-
-    /// Returns the refusal of a request with a key, if its job would retain an argument that its caller has no memory for.
-    #[doc(hidden)]
-    pub fn memory_refusal(&mut self, request: &Requested) -> Option<Answer> {
-        request.charge.as_ref()?;
-        let memory = self.links.get(request.running.link)?.memory();
-        let shortage = memory.shortage_to_retain(&request.from, 0, &self.out.retained)?;
-        self.out.totals.count(Reason::ProcessorRejected);
-        Some(Answer::unavailable(shortage, false))
-    }
-
-    /// Returns why an app may not send an argument, of which `uncharged` bytes are not yet charged to it.
-    #[doc(hidden)]
-    pub fn memory_shortage(&self, app: &AppId, uncharged: u64) -> Option<&'static str> {
-        let memory = self.links.of(app)?.memory();
-        memory.shortage_to_retain(app, uncharged, &self.out.retained)
-    }
-
-    /// Returns whose share of the memory an app uses.
-    #[doc(hidden)]
-    pub fn consumer_of(&self, app: &AppId) -> Option<Consumer> {
-        Some(self.links.of(app)?.memory().consumer(app))
     }
 
     /// Keeps a handler that outlives its request counted against its caller's [`Config::max_requests`] and memory, until the charge is dropped.
@@ -190,15 +193,6 @@ impl Node {
                 .lingering
                 .charge(consumer, cost_of_handler(headers)),
         )
-    }
-
-    /// Charges the argument of a stored job to the user or the app that has submitted it.
-    #[doc(hidden)]
-    pub fn charge_stored(&mut self, caller: AppId, argument: &Payload) -> Option<ArgumentCharge> {
-        (argument.len() >= MIN_RETAINED).then(|| {
-            let account = self.out.retained.account_of(Consumer::Named(caller));
-            ArgumentCharge::now(account, argument.len() as u64)
-        })
     }
 
     /// Relayed bytes are charged to their sender, which must not be disconnected because a destination is slow. So near the

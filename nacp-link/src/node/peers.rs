@@ -56,28 +56,6 @@ impl Node {
         }
     }
 
-    /// Declares that a web page has opened a connection. Call it before its register.
-    #[doc(hidden)]
-    pub fn set_page(&mut self, peer: PeerId) {
-        if let Some(peer) = self.peers.get_mut(peer) {
-            peer.set_web();
-        }
-    }
-
-    /// Declares that a connection carries one HTTP request (specification, 21.1). Call it before its register.
-    #[doc(hidden)]
-    pub fn set_visitor(&mut self, peer: PeerId) {
-        if let Some(peer) = self.peers.get_mut(peer) {
-            peer.set_visitor();
-        }
-    }
-
-    /// Counts an HTTP request that was denied without a message on its link.
-    #[doc(hidden)]
-    pub const fn count_forbidden(&mut self) {
-        self.out.totals.count(Reason::Forbidden);
-    }
-
     pub(super) fn peer_due(&mut self, id: PeerId) {
         let Some(peer) = self.peers.get_mut(id) else {
             return;

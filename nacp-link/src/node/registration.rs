@@ -12,6 +12,7 @@ mod terms;
 pub(super) use admission::Admission;
 pub(super) use admitted::Admitted;
 pub(super) use dials::Dials;
+pub(super) use reauthentication::abilities;
 
 use std::time::{Duration, Instant};
 

@@ -1,20 +1,23 @@
 //! The application's send commands.
 
+mod calling;
+mod jobs;
+
 use std::time::Instant;
 
-use nacp_proto::{AppId, Body, MessageId, Payload, RequestKind, Signal, Text};
+use nacp_proto::{AppId, Body, MessageId, Payload, Signal, Text};
 
 use super::Node;
 use crate::ids::LinkKey;
-use crate::link::{Link, SegmentLimits, signal_body, subscribe_body};
+use crate::link::{Link, signal_body};
 use crate::out::Out;
 use crate::record::Repeat;
 use crate::report::Reason;
-use crate::rights::BUILT_IN;
 use crate::{
-    Answer, LinkState, Login, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Token,
-    Undelivered,
+    Answer, Login, Refused, Request, RunningId, StreamId, SubscriptionId, Token, Undelivered,
 };
+pub use calling::Calling;
+pub use jobs::Jobs;
 
 /// # Requests, responses and events
 impl Node {
@@ -48,7 +51,7 @@ impl Node {
             let link = self.route(to, body)?;
             return Ok(self.check_user(login, to).map(|()| link)?);
         }
-        self.check_login(login, to)?;
+        self.users().check_login(login, to)?;
         let link = self.route(to, body)?;
         self.bind_login(link, login)?;
         Ok(link)
@@ -113,28 +116,8 @@ impl Node {
         request: &Request,
         token: Token,
     ) -> Result<MessageId, Refused> {
-        self.request_as(now, self.login(), request, token)
-    }
-
-    /// As [`request`](Self::request), for one that the application has made during this [login](Self::login).
-    ///
-    /// # Errors
-    /// Also [`Undelivered::UserChanged`].
-    #[doc(hidden)]
-    #[inline]
-    pub fn request_as(
-        &mut self,
-        now: Instant,
-        login: Login,
-        request: &Request,
-        token: Token,
-    ) -> Result<MessageId, Refused> {
-        self.out.set_now(now);
-        let link = self.route_as(login, &request.to, || request.to_body())?;
-        if !(request.kind == RequestKind::Ability && request.target.starts_with(BUILT_IN)) {
-            self.check_addressable(link)?;
-        }
-        self.send(link, |link, out| link.request(request, token, out))
+        let login = self.logins.current();
+        self.calling().request_as(now, login, request, token)
     }
 
     /// Cancels a request or signal like a timeout, but without settling its token. Unknown ids are ignored.
@@ -142,39 +125,11 @@ impl Node {
         self.with_link(now, to, |link, out| link.abandon(id, out));
     }
 
-    /// As [`abandon`](Self::abandon). If it is an ability call that has been transmitted, a native app also gets
-    /// [`Event::Abandoned`](crate::Event::Abandoned) (specification, section 8.4).
-    #[doc(hidden)]
-    pub fn abandon_call(&mut self, now: Instant, to: &AppId, id: &MessageId) {
-        self.with_link(now, to, |link, out| link.abandon_call(id, out));
-    }
-
-    /// As [`abandon_call`](Self::abandon_call), for a job's request, also one that has timed out. The job itself continues.
-    #[doc(hidden)]
-    pub fn abandon_job(&mut self, now: Instant, to: &AppId, id: &MessageId) {
-        self.with_link(now, to, |link, out| link.abandon_with_notice(id, out));
-    }
-
-    /// Asks a worker to refuse a job without a key that still waits for a slot (specification, 8.4.6). The request stays open,
-    /// and only its response shows whether the job has run.
-    #[doc(hidden)]
-    pub fn recall_job(&mut self, now: Instant, to: &AppId, id: &MessageId) {
-        self.with_link(now, to, |link, out| link.notify_abandoned(id, out));
-    }
-
     fn with_link(&mut self, now: Instant, to: &AppId, change: impl FnOnce(&mut Link, &mut Out)) {
         self.out.set_now(now);
         if let Some((_, link)) = self.links.find_mut(to) {
             change(link, &mut self.out);
             self.update_touched();
-        }
-    }
-
-    /// Keeps a request from being replayed to a restarted app, even if it has a key or the policy is
-    /// [`Strict`](crate::OverflowPolicy::Strict). Unknown ids are ignored.
-    pub fn set_at_most_once(&mut self, to: &AppId, id: &MessageId) {
-        if let Some((_, link)) = self.links.find_mut(to) {
-            link.set_repeat(id, Repeat::Never);
         }
     }
 
@@ -187,16 +142,6 @@ impl Node {
                 self.out.touch(key);
             }
         }
-    }
-
-    /// Removes a request that was never submitted, without settling its token. Otherwise returns `false` and changes
-    /// nothing.
-    pub fn withdraw(&mut self, now: Instant, to: &AppId, id: &MessageId) -> bool {
-        self.out.set_now(now);
-        let link = self.links.find_mut(to);
-        let is_withdrawn = link.is_some_and(|(_, link)| link.withdraw(id, &mut self.out));
-        self.update_touched();
-        is_withdrawn
     }
 
     /// Sends a signal to a job at another app, and returns the signal's id. The token settles as delivered on its ACK,
@@ -217,40 +162,6 @@ impl Node {
         self.send(link, |link, out| link.signal(request, signal, token, out))
     }
 
-    /// Returns how much of an app's link its streams may use, or `None` unless the link is online and accepts messages.
-    #[doc(hidden)]
-    pub fn segment_limits(&self, app: &AppId) -> Option<SegmentLimits> {
-        self.links.of(app)?.segment_limits()
-    }
-
-    /// Sends a segment of a stream, which the app receives as [`Event::Segment`](crate::Event::Segment) (specification, 17.2). It evicts nothing, and
-    /// the caller keeps to the [limits](Self::segment_limits). The token settles on the ACK, which may wait 1 ms unless `is_urgent`.
-    ///
-    /// # Errors
-    /// As [`request`](Self::request).
-    #[doc(hidden)]
-    pub fn send_segment(
-        &mut self,
-        now: Instant,
-        to: &AppId,
-        payload: Payload,
-        is_urgent: bool,
-        token: Token,
-    ) -> Result<MessageId, Refused> {
-        self.out.set_now(now);
-        let link = self.links.select(to).ok_or(Undelivered::PeerGone)?;
-        self.send(link, |link, out| {
-            link.send_segment(payload, is_urgent, token, out)
-        })
-    }
-
-    /// Gives up a segment that a gateway has lost (specification, 17.4.7). Unlike an [abandoned](Self::abandon) one, it no longer
-    /// awaits its ACK, so the link stays online. Its token does not settle. Unknown ids are ignored.
-    #[doc(hidden)]
-    pub fn withdraw_segment(&mut self, now: Instant, to: &AppId, id: &MessageId) {
-        self.with_link(now, to, |link, out| link.withdraw_segment(id, out));
-    }
-
     /// Subscribes to another app's bus. The token settles with the response; events arrive as [`Event::Notified`](crate::Event::Notified).
     ///
     /// # Errors
@@ -262,28 +173,8 @@ impl Node {
         pattern: &Text,
         token: Token,
     ) -> Result<StreamId, Refused> {
-        self.subscribe_as(now, self.login(), to, pattern, token)
-    }
-
-    /// As [`subscribe`](Self::subscribe), for a subscription that the application has made during this [login](Self::login).
-    ///
-    /// # Errors
-    /// As [`request_as`](Self::request_as).
-    #[doc(hidden)]
-    pub fn subscribe_as(
-        &mut self,
-        now: Instant,
-        login: Login,
-        to: &AppId,
-        pattern: &Text,
-        token: Token,
-    ) -> Result<StreamId, Refused> {
-        self.out.set_now(now);
-        let link = self.route_as(login, to, || subscribe_body(pattern))?;
-        self.check_addressable(link)?;
-        let subscribe = |link: &mut Link, out: &mut Out| link.subscribe(pattern, token, out);
-        let number = self.send(link, subscribe)?;
-        Ok(StreamId { link, number })
+        let login = self.logins.current();
+        self.calling().subscribe_as(now, login, to, pattern, token)
     }
 
     /// Ends one of our subscriptions; no further event is delivered. The token settles with the response, or as
@@ -320,16 +211,6 @@ impl Node {
         self.update_or_defer(is_small);
     }
 
-    /// Exempts a running request from [`Config::max_requests`](crate::Config::max_requests) because another limit bounds it, or counts it again. Its
-    /// memory stays accounted.
-    #[doc(hidden)]
-    pub fn set_exempt(&mut self, running: &RunningId, is_exempt: bool) {
-        let link = self.links.get_mut(running.link);
-        if let Some(link) = link.filter(|link| link.session().is_current(running)) {
-            link.set_exempt(&running.request, is_exempt);
-        }
-    }
-
     /// Sends a progress update with backpressure. The token settles as delivered when the update is queued; if the link
     /// is offline or the policy is strict, when a transport accepts it.
     ///
@@ -364,28 +245,6 @@ impl Node {
         })
     }
 
-    /// Sends a partial result or status reliably, in order with the job's progress. The token settles as
-    /// [`Settlement::Answered`](crate::Settlement::Answered) when the caller has consumed it. A foreign app receives a
-    /// partial result as a progress update.
-    ///
-    /// The message is checked after each grace period plus response timeout. If it has left the outbox by then, a status settles as
-    /// `timeout`, and so does a partial result whose job has ended.
-    ///
-    /// # Errors
-    /// As [`process`](Self::process); `refused` for a status to a foreign app.
-    #[doc(hidden)]
-    pub fn tell(
-        &mut self,
-        now: Instant,
-        running: &RunningId,
-        what: (Tell, &Payload),
-        token: Option<Token>,
-    ) -> Result<(), Refused> {
-        self.send_for(now, running, |link, request, out| {
-            link.tell(request, what, token, out)
-        })
-    }
-
     /// Forwards an event to a remote subscription. The token settles as for [`process`](Self::process).
     ///
     /// The event is sent at the next [`poll_transmit`](Self::poll_transmit). For a native app it is batched with the
@@ -412,20 +271,6 @@ impl Node {
             self.update_touched();
         }
         sent
-    }
-
-    /// Sends heartbeats on up to `most` online links that were not measured in the last 500 ms. The results appear in
-    /// [`LinkInfo::round_trip`](crate::LinkInfo::round_trip).
-    pub fn measure(&mut self, now: Instant, most: usize) {
-        self.out.set_now(now);
-        let due = self.links.iter().filter(|(_, link)| {
-            link.state() == LinkState::Online && link.liveness().is_round_trip_stale(self.out.now())
-        });
-        let due: Vec<_> = due.map(|(key, _)| key).take(most).collect();
-        for key in due {
-            self.beat(key, None);
-        }
-        self.update_touched();
     }
 
     /// Drops an event that found no room: reports `nacp:internal:backlog:warning`, and the next event shows the gap.

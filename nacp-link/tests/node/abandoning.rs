@@ -6,7 +6,7 @@ use nacp_test_support::link::{End, World, app, id, ms, quiet};
 
 fn drop_call(world: &mut World, to: &str, token: Token) -> MessageId {
     let (now, call) = (world.now(), world.sites[0].requests[&token].clone());
-    world.node(0).abandon_call(now, &app(to), &call);
+    world.node(0).calling().abandon_call(now, &app(to), &call);
     call
 }
 
@@ -73,7 +73,7 @@ fn a_transmitted_job_is_named_on_request() {
     let (unsent, _) = world.start(0, "b", "unsent");
     for token in [sent, unsent] {
         let (now, job) = (world.now(), world.sites[0].requests[&token].clone());
-        world.node(0).abandon_job(now, &app("b"), &job);
+        world.node(0).jobs().abandon_job(now, &app("b"), &job);
     }
     world.link(0, 1);
     assert_eq!(notices(&world).len(), 1);
@@ -194,7 +194,7 @@ fn a_node_that_refuses_calls_still_takes_jobs_and_notices() {
     world.link(0, 1);
     let before = world.request(0, "b", "before");
     world.run();
-    world.node(1).refuse_calls();
+    world.node(1).draining().refuse_calls();
     let after = world.request(0, "b", "after");
     world.start(0, "b", "job");
     drop_call(&mut world, "b", before);

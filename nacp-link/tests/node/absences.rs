@@ -78,7 +78,7 @@ fn every_gateway_must_have_reported_the_absence() {
 
 fn is_absent(world: &mut World, name: &str) -> bool {
     let now = world.now();
-    world.node(0).is_absent(now, &app(name))
+    world.node(0).apps().is_absent(now, &app(name))
 }
 
 #[test]

@@ -11,7 +11,7 @@ const SENTINEL: &str = "subscribe nacp:sentinel:";
 
 fn world() -> World {
     let mut world = World::with([quiet("b")]);
-    world.node(0).report_evidence();
+    world.node(0).calling().report_evidence();
     world
 }
 

@@ -785,7 +785,12 @@ fn a_link_stays_within_the_relay_window_that_its_gateway_announces() {
             world.signal(0, "b", "first");
             world.advance(secs(1));
             assert_eq!(
-                world.node(0).segment_limits(&app("b")).unwrap().bytes,
+                world
+                    .node(0)
+                    .apps()
+                    .segment_limits(&app("b"))
+                    .unwrap()
+                    .bytes,
                 window
             );
             let mark = world.mark();

@@ -123,7 +123,7 @@ fn the_default_memory_limit_fits_the_address_space() {
 #[test]
 fn only_messages_that_never_left_are_reported_unsent() {
     let mut world = World::with([quiet("a"), quiet("b")]);
-    world.node(0).report_evidence();
+    world.node(0).calling().report_evidence();
     let wire = world.link(0, 1);
     world.swallow(wire);
     world.request(0, "b", "sent");
@@ -161,15 +161,22 @@ fn replaced_declarations_are_bounded_and_reach_the_fabric() {
     };
     let mut world = World::with([gateway(), gateway()]);
     let hand = world.native(0, "a");
-    assert_eq!(world.node(0).native_of(&hand.app), hand.native.as_ref());
+    assert_eq!(
+        world.node(0).apps().native_of(&hand.app),
+        hand.native.as_ref()
+    );
     let decl = |count| Decl {
         events: vec![Entry::default(); count],
         abilities: Vec::new(),
     };
     let now = world.now();
-    let results = [("a", 1), ("a", 100), ("z", 1)]
-        .map(|(name, count)| world.node(0).set_peer_decl(now, &app(name), decl(count)));
+    let results = [("a", 1), ("a", 100), ("z", 1)].map(|(name, count)| {
+        world
+            .node(0)
+            .apps_mut()
+            .set_peer_decl(now, &app(name), decl(count))
+    });
     assert_eq!(results, [true, false, false]);
     world.advance(secs(1));
-    assert_eq!(world.node(1).member(&hand.app), Some(&decl(1)));
+    assert_eq!(world.node(1).apps().member(&hand.app), Some(&decl(1)));
 }

@@ -11,7 +11,7 @@ const SERVER: usize = 1;
 /// Dials the server, and allows leaving it.
 fn dial(world: &mut World) -> usize {
     let wire = world.link(CLIENT, SERVER);
-    world.node(CLIENT).leave_on_drain(&app("server"));
+    world.node(CLIENT).draining().leave_on_drain(&app("server"));
     wire
 }
 
@@ -19,7 +19,7 @@ fn dial(world: &mut World) -> usize {
 fn start_with(client: Config, server: Config) -> (World, usize) {
     let mut world = World::with([client, server]);
     let wire = dial(&mut world);
-    world.node(SERVER).refuse_calls();
+    world.node(SERVER).draining().refuse_calls();
     (world, wire)
 }
 
@@ -67,7 +67,7 @@ fn an_idle_link_sends_its_acks_and_departs_at_once() {
 #[test]
 fn only_a_departure_counts_as_one_and_only_until_the_link_is_online() {
     let (mut world, _) = start();
-    let has_departed = |world: &mut World| world.node(CLIENT).has_departed(&app("server"));
+    let has_departed = |world: &mut World| world.node(CLIENT).apps().has_departed(&app("server"));
     meet_drain(&mut world);
     assert!(has_departed(&mut world));
     let wire = dial(&mut world);
@@ -142,7 +142,11 @@ fn only_the_refusal_of_a_drain_marks_a_connection() {
 fn a_refusal_for_lack_of_memory_is_no_drain() {
     let mut world = World::with([quiet("client"), quiet("server").memory_max(1 << 20)]);
     dial(&mut world);
-    let account = world.node(SERVER).account_of(&app("client")).unwrap();
+    let account = world
+        .node(SERVER)
+        .memory()
+        .account_of(&app("client"))
+        .unwrap();
     let _held = account.charge(7 << 16);
     let call = world.request(CLIENT, "server", "call");
     world.advance(secs(60));
@@ -190,7 +194,7 @@ fn a_reopenable_request_and_subscriptions_neither_keep_the_link_nor_end() {
     meet_drain(&mut world);
     world.advance(secs(3));
     let (_, running) = world.sites[CLIENT].running["watch"].clone();
-    world.node(CLIENT).set_reopenable(&running);
+    world.node(CLIENT).draining().set_reopenable(&running);
     world.run();
     assert_eq!(departures(&world), [3000]);
     dial(&mut world);
@@ -244,8 +248,8 @@ fn neither_a_gateway_nor_its_member_departs() {
 fn an_acceptor_does_not_depart() {
     let mut world = World::with([quiet("client"), quiet("server")]);
     world.link(SERVER, CLIENT);
-    world.node(CLIENT).leave_on_drain(&app("server"));
-    world.node(SERVER).refuse_calls();
+    world.node(CLIENT).draining().leave_on_drain(&app("server"));
+    world.node(SERVER).draining().refuse_calls();
     meet_drain(&mut world);
     world.advance(secs(60));
     assert_eq!(world.changes(CLIENT, "server"), [(0, "online")]);

@@ -13,7 +13,7 @@ fn start() -> (World, usize, usize) {
 }
 
 fn is_member(world: &World, site: usize, name: &str) -> bool {
-    world.sites[site].node.member(&app(name)).is_some()
+    world.sites[site].node.apps().member(&app(name)).is_some()
 }
 
 /// The apps whose changes at other gateways a site has reported, in order.

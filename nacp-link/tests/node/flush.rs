@@ -56,7 +56,7 @@ fn a_flush_lasts_while_its_link_moves_for_up_to_six_timeouts() {
 fn a_drain_replaces_the_limit_but_leaves_one_timeout() {
     for (limit, end) in [(0, 10), (25, 25), (80, 80)] {
         let (mut world, hand) = subscribed(quiet("a"));
-        world.node(0).set_flush_limit(secs(limit));
+        world.node(0).draining().set_flush_limit(secs(limit));
         assert_eq!(terminate_beside_talk(&mut world, &hand, 100), end);
     }
 }

@@ -282,7 +282,7 @@ fn whoever_looks_has_the_round_trips_measured_but_not_again_and_again() {
     for look in 1..=4 {
         world.advance_to(ms(10_000 + 300 * look));
         let now = world.now();
-        world.node(0).measure(now, 64);
+        world.node(0).apps_mut().measure(now, 64);
         world.run();
     }
     assert_eq!(heartbeats(&world, wire, DIALLER), [0, 10_300, 10_900]);
@@ -293,7 +293,7 @@ fn whoever_looks_has_the_round_trips_measured_but_not_again_and_again() {
         [0, 10_300, 10_900, 86_250]
     );
     let now = world.now();
-    world.node(0).measure(now, 0);
+    world.node(0).apps_mut().measure(now, 0);
     world.run();
     assert_eq!(heartbeats(&world, wire, DIALLER).len(), 4);
 }

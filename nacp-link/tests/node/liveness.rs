@@ -1,16 +1,16 @@
 //! Activity, probes, and the receipts of slow transfers (specification, sections 4.7 and 4.8).
 
-use nacp_link::{Admittance, Config, LinkState, MessageReport};
+use nacp_link::{Config, LinkState, MessageReport};
 use nacp_proto::{Lane, MessageType};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, Serve, World, app, ms, quiet, secs};
 
 fn activity(world: &mut World, site: usize, of: &str) -> Option<u64> {
-    world.node(site).activity(&app(of))
+    world.node(site).apps().activity(&app(of))
 }
 
 fn probe(world: &mut World, site: usize, to: &str) {
     let now = world.now();
-    world.node(site).probe(now, &app(to));
+    world.node(site).apps_mut().probe(now, &app(to));
     world.run();
 }
 
@@ -54,7 +54,8 @@ fn activity_counts_acks_and_parts_and_is_none_offline() {
     trickle(&mut world, 0, hand.wire, ACCEPTOR);
     assert_eq!(activity(&mut world, 0, "a"), Some(before + 2));
     let now = world.now();
-    let is_receiving = [999, 1000].map(|at| world.node(0).is_receiving(now + ms(at), &app("a")));
+    let is_receiving =
+        [999, 1000].map(|at| world.node(0).apps().is_receiving(now + ms(at), &app("a")));
     assert_eq!(is_receiving, [true, false]);
     hand.hang_up(&mut world);
     world.run();
@@ -96,12 +97,11 @@ fn an_unanswered_probe_suppresses_the_next_and_never_takes_the_link_offline() {
 }
 
 #[test]
-fn a_node_reports_its_memory_limit_and_its_policy() {
-    let guarded = quiet("b").memory_max(1 << 20).admittance(Admittance::Ask);
-    let mut world = World::with([quiet("a"), guarded]);
-    let seen = [0, 1].map(|site| (world.node(site).memory_max(), world.node(site).has_policy()));
+fn a_node_reports_its_memory_limit() {
+    let mut world = World::with([quiet("a"), quiet("b").memory_max(1 << 20)]);
+    let seen = [0, 1].map(|site| world.node(site).memory().max());
     let default = if usize::BITS == 32 { 1 << 30 } else { 4 << 30 };
-    assert_eq!(seen, [(default, false), (1 << 20, true)]);
+    assert_eq!(seen, [default, 1 << 20]);
 }
 
 #[test]

@@ -183,7 +183,7 @@ fn a_heartbeat_that_has_waited_in_a_queue_lengthens_no_wait() {
         world.node(0).link(&app("b")).unwrap().round_trip,
         Some(secs(8))
     );
-    assert_eq!(world.node(0).response_time(&app("b")), ms(300));
+    assert_eq!(world.node(0).apps().response_time(&app("b")), ms(300));
 }
 
 #[test]
@@ -191,5 +191,5 @@ fn the_round_trip_that_a_link_shows_is_only_a_heartbeats() {
     let mut world = World::with([quiet("a"), quiet("b")]);
     connect(&mut world, (0, 1), secs(2));
     assert_eq!(world.node(0).link(&app("b")).unwrap().round_trip, None);
-    assert_eq!(world.node(0).response_time(&app("b")), secs(6));
+    assert_eq!(world.node(0).apps().response_time(&app("b")), secs(6));
 }

@@ -252,7 +252,7 @@ fn a_session_that_began_for_another_user_starts_nothing() {
     for (tag, expected) in [("00", handled.as_slice()), ("ff", &[])] {
         for is_introduction in [true, false] {
             let mut world = start();
-            world.node(SERVER).tag_users(|_| [0; 16]);
+            world.node(SERVER).users_mut().tag_users(|_| [0; 16]);
             let (gateway, client) = lose_client(&mut world);
             let mut session: serde_json::Value = client.info().to_introduction().decode().unwrap();
             session["knownAs"] = tag.repeat(16).into();

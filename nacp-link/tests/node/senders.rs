@@ -19,7 +19,7 @@ fn start(admittance: Admittance) -> (World, usize) {
 }
 
 fn user_of(world: &World, name: &str) -> Option<(Role, String)> {
-    let user = world.sites[SERVER].node.user_of(&app(name))?;
+    let user = world.sites[SERVER].node.users().user_of(&app(name))?;
     Some((user.role(), user.subject().to_string()))
 }
 
@@ -189,13 +189,17 @@ fn a_web_page_behind_a_gateway_is_an_outsider_with_and_without_a_policy() {
             let (wire, _) = world.dial(CLIENT, GATEWAY);
             if is_page {
                 let peer = world.wires[wire].peer(nacp_test_support::link::ACCEPTOR);
-                world.node(GATEWAY).set_page(peer);
+                world.node(GATEWAY).users_mut().set_page(peer);
             }
             world.run();
             world.signal(CLIENT, "s", "hello");
             world.advance(secs(1));
             let node = &world.sites[SERVER].node;
-            assert_eq!(node.is_outsider(node.user_of(&app("c")).unwrap()), is_page);
+            assert_eq!(
+                node.users()
+                    .is_outsider(node.users().user_of(&app("c")).unwrap()),
+                is_page
+            );
         }
     }
 }

@@ -13,7 +13,11 @@ fn a_status_that_is_still_in_the_outbox_does_not_time_out() {
     let (now, token) = (world.now(), world.token());
     let (_, job) = world.sites[1].running["job"].clone();
     let status = (Tell::State, &payload("queued"));
-    world.node(1).tell(now, &job, status, Some(token)).unwrap();
+    world
+        .node(1)
+        .jobs()
+        .tell(now, &job, status, Some(token))
+        .unwrap();
     world.advance(secs(300));
     assert_eq!(world.outcome(1, token), "pending");
 }

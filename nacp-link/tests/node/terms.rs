@@ -336,13 +336,13 @@ fn a_visit_is_not_reported_or_listed_and_has_no_grace_period() {
     let mut world = start();
     let (wire, _) = world.dial(CLIENT, SERVER);
     let peer = world.wires[wire].peer(ACCEPTOR);
-    world.node(SERVER).set_visitor(peer);
+    world.node(SERVER).users_mut().set_visitor(peer);
     decide(&mut world, Verdict::Admit, &user(Some("ann")));
     world.request(CLIENT, "s", "served");
     world.run();
     assert_eq!(value(&world, "served"), Some("ann"));
     let node = world.node(SERVER);
-    let seen = (node.links().count(), node.online().count());
+    let seen = (node.links().count(), node.apps().online().count());
     assert_eq!((seen, node.info().links), ((0, 0), 1));
 
     world.cut(wire);

@@ -129,7 +129,7 @@ fn a_sender_is_named_again_if_the_notices_of_others_have_passed_its_message() {
         "+fill a1 +f1 +f2 +f3 +f4 +f5 +f6 +f7 +f8 +a2"
     );
     assert_eq!(world.handled(1).len(), 11);
-    let user = world.sites[1].node.user_of(&app("a")).unwrap();
+    let user = world.sites[1].node.users().user_of(&app("a")).unwrap();
     assert_eq!(user.role(), Role::Verified);
 }
 

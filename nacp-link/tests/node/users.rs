@@ -35,7 +35,12 @@ fn the_largest_link_of_the_largest_user_is_evicted() {
     let mut held = Vec::new();
     for (name, tenths) in names.into_iter().zip([25, 11, 15, 12]) {
         open_busy(&mut users, name, false);
-        let account = users.world.node(SERVER).account_of(&app(name)).unwrap();
+        let account = users
+            .world
+            .node(SERVER)
+            .memory()
+            .account_of(&app(name))
+            .unwrap();
         held.push(account.charge(tenths * MIB / 10));
     }
     users.world.request(users.site_of("bob/1"), "s", "next");
@@ -59,9 +64,19 @@ fn among_frozen_readers_the_largest_user_is_evicted() {
         users.world.answer_with(SERVER, name, answer);
     }
     users.world.advance(secs(2));
-    let account = users.world.node(SERVER).account_of(&app("g")).unwrap();
+    let account = users
+        .world
+        .node(SERVER)
+        .memory()
+        .account_of(&app("g"))
+        .unwrap();
     let _relayed = account.charge(MIB);
-    let account = users.world.node(SERVER).account_of(&app("bob/1")).unwrap();
+    let account = users
+        .world
+        .node(SERVER)
+        .memory()
+        .account_of(&app("bob/1"))
+        .unwrap();
     let _received = account.charge(MIB / 5);
     users.world.request(users.site_of("bob/1"), "s", "next");
     users.run();
@@ -129,7 +144,7 @@ fn a_policy_that_cannot_decide_refuses_an_introduction_for_now() {
     let ann = users.site_of("ann/1");
     users.world.sites[SERVER].verdict = Some(Verdict::Later);
     open_busy(&mut users, "ann/1", true);
-    let why = users.world.node(ann).refusal_by(&app("s"));
+    let why = users.world.node(ann).apps().refusal_by(&app("s"));
     assert_eq!(why.map(|why| why.as_str()), Some("limit-reached"));
 
     users.world.sites[SERVER].verdict = None;
@@ -143,7 +158,7 @@ fn a_refusal_through_a_gateway_is_known_until_the_app_is_admitted_or_silent() {
     let mut users = Users::new(quiet("s"), &["eve/1"]);
     let eve = users.site_of("eve/1");
     let refusal = |users: &Users| {
-        let why = users.world.sites[eve].node.refusal_by(&app("s"));
+        let why = users.world.sites[eve].node.apps().refusal_by(&app("s"));
         why.map(|why| why.as_str())
     };
     users.revoked.push("eve");
@@ -175,7 +190,7 @@ fn a_revoked_app_learns_of_its_refusal_although_the_server_introduces_itself() {
     for _ in 0..20 {
         users.world.advance(secs(1));
         users.run();
-        let why = users.world.sites[eve].node.refusal_by(&app("s"));
+        let why = users.world.sites[eve].node.apps().refusal_by(&app("s"));
         assert_eq!(why.map(|why| why.as_str()), Some("unauthorized"));
         assert_eq!(users.world.state(eve, "s"), Some(LinkState::Offline));
     }
@@ -197,9 +212,9 @@ fn a_refusal_is_forgotten_with_the_gateway() {
     let wire = users.connect(eve, true);
     users.world.request(eve, "s", "waits");
     users.run();
-    assert!(users.world.node(eve).refusal_by(&app("s")).is_some());
+    assert!(users.world.node(eve).apps().refusal_by(&app("s")).is_some());
     users.world.cut(wire);
-    assert_eq!(users.world.node(eve).refusal_by(&app("s")), None);
+    assert_eq!(users.world.node(eve).apps().refusal_by(&app("s")), None);
 }
 
 #[test]
@@ -270,7 +285,12 @@ fn a_user_that_fills_both_kinds_of_memory_leaves_room_for_another() {
     }
     assert_eq!(handlers.len(), 48);
     // As responses that she does not read, just below the eviction.
-    let account = users.world.node(SERVER).account_of(&app("ann/1")).unwrap();
+    let account = users
+        .world
+        .node(SERVER)
+        .memory()
+        .account_of(&app("ann/1"))
+        .unwrap();
     let _unread = account.charge(11 * MIB / 2);
     assert!(call_large(&mut users, "bob/1").is_some());
 }

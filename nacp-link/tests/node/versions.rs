@@ -109,6 +109,10 @@ fn its_response_to_an_introduction_counts_as_a_refusal_and_gets_no_message() {
         world.run();
         assert_eq!(hand.heard(&world).contains(&"signal m1"), is_supported);
         let refusal = (!is_supported).then_some(Reason::VersionMismatch);
-        assert_eq!(world.node(0).refusal_by(&app("z")), refusal, "{keys}");
+        assert_eq!(
+            world.node(0).apps().refusal_by(&app("z")),
+            refusal,
+            "{keys}"
+        );
     }
 }

@@ -747,7 +747,10 @@ impl Run {
         }) {
             sent.outcome = Some("abandoned".to_owned());
             let (now, to) = (self.world.now(), app(name(sent.to)));
-            self.world.node(from).abandon_call(now, &to, &request);
+            self.world
+                .node(from)
+                .calling()
+                .abandon_call(now, &to, &request);
         }
     }
 }

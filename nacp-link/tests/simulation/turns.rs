@@ -166,7 +166,11 @@ impl Run {
                         1,
                         "a waiting link stays online: {site}, {change:?}"
                     );
-                    let role = state.node.user_of(&change.app).map(|user| user.role());
+                    let role = state
+                        .node
+                        .users()
+                        .user_of(&change.app)
+                        .map(|user| user.role());
                     let is_relayed = site != GATEWAY && change.app != app("g");
                     assert!(
                         !is_relayed || role == Some(Role::Verified),

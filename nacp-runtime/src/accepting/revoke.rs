@@ -50,7 +50,7 @@ impl Driver {
 async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Option<AppId> {
     let mut identity = driver.lock().connections.identity(peer)?.clone();
     let (mut authorize, validity) = (*identity.register.take()?, identity.validity.clone());
-    if let Some(info) = driver.lock().node().here(&authorize.app) {
+    if let Some(info) = driver.lock().node().apps().here(&authorize.app) {
         authorize.info.decl = info.decl.clone();
     }
     let applicant = Applicant::new(authorize, identity);

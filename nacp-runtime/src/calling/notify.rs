@@ -28,7 +28,7 @@ impl Driver {
         let (mut waiting, mut result) = (Vec::new(), Ok(()));
         let hits = self.feed(Flush::Later, |state, now| {
             let (node, remotes) = (state.endpoint.node_mut(), &mut state.observers.remotes);
-            if !node.is_addressable(app) {
+            if !node.users().is_addressable(app) {
                 result = Err(Undelivered::UnverifiedId);
                 return 0;
             }

@@ -73,7 +73,7 @@ impl Driver {
     pub fn connect_error(&self, to: &AppId) -> Option<Arc<ConnectError>> {
         let endpoint = &self.lock().endpoint;
         let Some(error) = endpoint.hold_error(to).cloned() else {
-            let why = endpoint.node().refusal_by(to)?;
+            let why = endpoint.node().apps().refusal_by(to)?;
             return Some(Arc::new(ConnectError::Register(why.into())));
         };
         (error as Arc<dyn Any + Send + Sync>).downcast().ok()

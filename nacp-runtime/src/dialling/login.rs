@@ -22,13 +22,13 @@ impl Driver {
         Login(self.login.load(Ordering::Relaxed))
     }
 
-    /// See [`Node::user_at`](nacp_link::Node::user_at).
+    /// See [`Users::user_at`](nacp_link::internal::Users::user_at).
     #[doc(hidden)]
     pub fn user_at(&self, login: Login, app: &AppId) -> Option<KnownUser> {
-        self.lock().node().user_at(login, app)
+        self.lock().node().users().user_at(login, app)
     }
 
-    /// See [`Node::users_at_any`](nacp_link::Node::users_at_any).
+    /// See [`Users::users_at_any`](nacp_link::internal::Users::users_at_any).
     #[doc(hidden)]
     pub fn users_at_any(
         &self,
@@ -36,6 +36,9 @@ impl Driver {
         ability: &str,
         among: Option<&AppId>,
     ) -> Vec<KnownUser> {
-        self.lock().node().users_at_any(login, ability, among)
+        self.lock()
+            .node()
+            .users()
+            .users_at_any(login, ability, among)
     }
 }

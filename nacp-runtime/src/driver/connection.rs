@@ -77,7 +77,7 @@ impl Driver {
                 state.node().set_remote(peer);
             }
             if is_page {
-                state.node().set_page(peer);
+                state.node().users_mut().set_page(peer);
             }
             state.connections.insert(peer, known);
             (peer, state.node().account(peer).cloned())

@@ -18,7 +18,7 @@ impl State {
     pub(crate) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
         #[cfg(feature = "hub")]
         super::hub::set_clock(driver, &mut self.endpoint, now);
-        let login = self.endpoint.node().login().0;
+        let login = self.endpoint.node().users().login().0;
         if driver.login.load(Relaxed) != login {
             driver.login.store(login, Relaxed);
         }
@@ -39,7 +39,7 @@ impl State {
         if self.serving.is_draining() {
             driver.calls_changed.notify_waiters();
         }
-        let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().is_busy(*peer);
+        let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().apps().is_busy(*peer);
         out.may_batch = out.may_batch && out.writes.flushes.iter().any(is_busy);
         if self.flusher.handle_drained(self.poll_timeout()) {
             driver.timer.notify_one();
@@ -76,7 +76,11 @@ impl State {
             Event::Request(request) => {
                 let handler = self.handlers.of_request(&request);
                 let value = self.endpoint.node().policy_value(&request.running);
-                let user = self.endpoint.node().requesting_user(&request.running);
+                let user = self
+                    .endpoint
+                    .node()
+                    .users()
+                    .requesting_user(&request.running);
                 let request = self.serving.add_request(now, request);
                 if let Some(user) = user.and_then(nacp_link::User::id) {
                     request.0.set_user(user);
@@ -116,7 +120,7 @@ impl State {
             Event::Dial(id) => {
                 if let Some(attempt) = self.dialler.attempt(id) {
                     if let Some(forever) = &attempt.forever
-                        && let Some(app) = self.node().dial_target(id).cloned()
+                        && let Some(app) = self.node().apps().dial_target(id).cloned()
                     {
                         self.name_forever(now(), forever, &app);
                     }

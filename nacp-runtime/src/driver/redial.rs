@@ -30,12 +30,12 @@ impl Driver {
 
     /// Returns whether an app is online on a connection of its own.
     pub(crate) fn is_connected(&self, app: &AppId) -> bool {
-        self.lock().node().here(app).is_some()
+        self.lock().node().apps().here(app).is_some()
     }
 
     /// Updates a backoff after the end of a connection to `app` that began at `since`.
     pub(crate) fn note_end(&self, backoff: &mut Backoff, app: &AppId, since: Instant) {
-        let has_departed = self.lock().node().has_departed(app);
+        let has_departed = self.lock().node().apps().has_departed(app);
         backoff.handle_end(now().saturating_duration_since(since), has_departed);
     }
 
@@ -106,7 +106,7 @@ pub(super) fn handle_settled(
             state.name_forever(now(), forever, app);
         }
         if attempt.leaves_on_drain {
-            state.node().leave_on_drain(app);
+            state.node().draining().leave_on_drain(app);
         }
         keep_online(driver, state, app, &attempt, wakes);
     }
@@ -169,7 +169,11 @@ fn keep_online(
     });
     let link_changed = Arc::new(Notify::new());
     let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
-    let is_gateway = state.node().here(app).is_some_and(|info| info.is_gateway);
+    let is_gateway = state
+        .node()
+        .apps()
+        .here(app)
+        .is_some_and(|info| info.is_gateway);
     let reconnector = Reconnector {
         link_changed,
         delays: if is_gateway { Delays::All } else { Delays::Own },

@@ -63,7 +63,7 @@ impl Driver {
         let drained = async {
             // Until the jobs have ended, they may need this app's abilities.
             self.idle().await;
-            self.lock().node().refuse_calls();
+            self.lock().node().draining().refuse_calls();
             loop {
                 let changed = self.calls_changed.notified();
                 if self.lock().serving.is_drained() {
@@ -77,7 +77,7 @@ impl Driver {
         };
         let is_drained = self.within(limit, drained).await;
         let remaining = limit.saturating_sub(now().saturating_duration_since(began));
-        self.lock().node().set_flush_limit(remaining);
+        self.lock().node().draining().set_flush_limit(remaining);
         let handlers = if is_drained {
             0
         } else {

@@ -94,6 +94,7 @@ impl Invocation {
         self.driver
             .lock()
             .node()
+            .memory()
             .account_of(self.caller())?
             .detach(&bytes)
     }

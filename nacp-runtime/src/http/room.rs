@@ -99,7 +99,7 @@ impl Room {
         if bytes <= CHUNK {
             return conversion(self);
         }
-        let consumer = self.driver.lock().node().consumer_of(&self.app);
+        let consumer = self.driver.lock().node().memory().consumer_of(&self.app);
         // A link that has ended by a shutdown still delivers its response.
         let consumer = consumer.unwrap_or_else(|| Consumer::Named(self.app.clone()));
         let converted = TURNS.run(&consumer, self.abandoned.clone(), move || conversion(self));
@@ -137,7 +137,8 @@ impl Room {
             .driver
             .lock()
             .node()
-            .memory_shortage(&self.app, uncharged);
+            .memory()
+            .shortage(&self.app, uncharged);
         shortage.map_or(Ok(()), |why| Err(Problem::unavailable(why)))
     }
 }

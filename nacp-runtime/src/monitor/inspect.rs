@@ -50,10 +50,10 @@ impl Driver {
         self.lock().node().link(app)
     }
 
-    /// See [`Node::oldest_request`](nacp_link::Node::oldest_request).
+    /// See [`Apps::oldest_request`](nacp_link::internal::Apps::oldest_request).
     #[doc(hidden)]
     pub fn oldest_request(&self, app: &AppId) -> Option<(Payload, nacp_proto::Headers)> {
-        self.lock().node().oldest_request(app)
+        self.lock().node().apps().oldest_request(app)
     }
 
     /// Internal to this workspace, and not covered by semantic versioning.

@@ -131,6 +131,7 @@ impl StreamPeer {
     pub fn send(&mut self, payload: Payload) -> bool {
         let (token, to) = (self.token(), self.endpoint.node().app_id());
         self.node
+            .jobs()
             .send_segment(self.now, to, payload, true, token)
             .is_ok()
     }
@@ -146,7 +147,11 @@ impl StreamPeer {
     pub fn restart_node(&mut self) {
         self.disconnect();
         let seed = self.token().0 as u8;
-        self.node = new_node(link_config("peer", self.node.memory_max()), self.now, seed);
+        self.node = new_node(
+            link_config("peer", self.node.memory().max()),
+            self.now,
+            seed,
+        );
         self.sockets = connect(self.endpoint.node_mut(), &mut self.node, self.now);
         while self.endpoint.node().link_state(self.node.app_id()) != Some(LinkState::Online) {
             self.deliver(0);

@@ -31,7 +31,7 @@ impl Caller {
         if let Some(call) = self.calls.get_mut(&id)
             && let Some((request, _)) = &call.request
         {
-            io.node.recall_job(io.now, call.worker(), request);
+            io.node.jobs().recall_job(io.now, call.worker(), request);
             call.signals.is_held = true;
         }
     }

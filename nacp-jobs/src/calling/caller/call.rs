@@ -255,7 +255,7 @@ impl Call {
             io.request(login, &request, token)
         })?;
         if self.is_at_most_once() || self.submission.has_streams {
-            io.node.set_at_most_once(&request.to, &sent.0);
+            io.node.calling().set_at_most_once(&request.to, &sent.0);
         } else if self.repeat == Repeat::Idempotent {
             io.node.set_idempotent(&request.to, &sent.0);
         }
@@ -300,7 +300,7 @@ impl Call {
         let to = &self.submission.request.to;
         let Some((id, token)) = self
             .request
-            .take_if(|(id, _)| io.node.withdraw(io.now, to, id))
+            .take_if(|(id, _)| io.node.calling().withdraw(io.now, to, id))
         else {
             return false;
         };

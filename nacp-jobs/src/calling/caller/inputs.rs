@@ -64,7 +64,7 @@ impl Caller {
         if let Some(calls) = self.by_worker.get_mut(hub) {
             let next = io.after(calls.watch_interval);
             io.set(&mut calls.watch, Timer::Watch(hub.clone()), Some(next));
-            if io.is_online(hub) && !io.node.is_receiving(io.now, hub) {
+            if io.is_online(hub) && !io.node.apps().is_receiving(io.now, hub) {
                 io.probe(hub);
             }
         }

@@ -40,7 +40,7 @@ impl Caller {
         calls.remainders.insert(id);
         self.due.insert(worker.clone());
         let remainder = Remainder {
-            session: io.node.native_of(&worker).copied(),
+            session: io.node.apps().native_of(&worker).copied(),
             worker,
             request,
             ends_request,
@@ -151,7 +151,7 @@ impl Remainder {
             let is_dropped = io.node.link_state(&self.worker).is_none();
             return is_dropped.then_some(Undelivered::PeerGone);
         }
-        let present = io.node.native_of(&self.worker).copied();
+        let present = io.node.apps().native_of(&self.worker).copied();
         (self.session.is_some() && present != self.session).then_some(Undelivered::SessionLost)
     }
 }

@@ -188,7 +188,11 @@ impl Signals {
     pub(super) fn orphan(&mut self, io: &mut Io) {
         self.is_held = false;
         for (sequence, mut flight) in std::mem::take(&mut self.in_flight) {
-            if io.node.withdraw(io.now, &flight.to, &flight.message.0) {
+            if io
+                .node
+                .calling()
+                .withdraw(io.now, &flight.to, &flight.message.0)
+            {
                 io.take(flight.message.1);
                 self.waiting.insert(sequence, flight.pending);
             } else {

@@ -112,7 +112,7 @@ impl Superseded {
 }
 
 fn send(io: &mut Io, worker: &AppId, key: &JobKey, login: Login) -> Option<Outstanding> {
-    io.node.check_login(login, worker).ok()?;
+    io.node.users().check_login(login, worker).ok()?;
     let payload = wire::encode(&Supersede {
         name: key.name.clone(),
         key: key.key.clone(),

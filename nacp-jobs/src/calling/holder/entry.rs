@@ -140,11 +140,13 @@ impl Entry {
             }
             Kind::Job { call, .. } => caller.map_or(Ok(()), |it| it.send_held(io, *call))?,
             Kind::Subscription(it) => {
-                it.linked =
-                    Some(
-                        io.node
-                            .subscribe_as(io.now, it.login, &self.to, &it.pattern, token)?,
-                    );
+                it.linked = Some(io.node.calling().subscribe_as(
+                    io.now,
+                    it.login,
+                    &self.to,
+                    &it.pattern,
+                    token,
+                )?);
             }
         }
         Ok(())

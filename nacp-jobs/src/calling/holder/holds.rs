@@ -51,7 +51,10 @@ impl Holds {
     /// Ignores the error if the peer has since come online on another connection.
     pub(crate) fn set_error(&mut self, node: &Node, id: HoldId, error: Arc<dyn HoldError>) {
         if let Some(hold) = self.get_mut(id)
-            && hold.app.as_ref().is_none_or(|app| node.here(app).is_none())
+            && hold
+                .app
+                .as_ref()
+                .is_none_or(|app| node.apps().here(app).is_none())
         {
             hold.error = Some(error);
         }
@@ -63,7 +66,7 @@ impl Holds {
 
     /// Learns what a connected peer is. Returns whether that concerns other apps: it is a gateway, or was the last that might be.
     pub(super) fn update(&mut self, node: &Node, app: &AppId) -> bool {
-        let Some(info) = node.here(app) else {
+        let Some(info) = node.apps().here(app) else {
             return false;
         };
         let (mut is_found, had_gateway) = (false, self.may_have_gateway());
@@ -83,7 +86,7 @@ impl Holds {
 
     /// Returns whether a new request is followed. An app that has connected by other means is not expected behind a gateway.
     pub(crate) fn follows(&self, node: &Node, app: &AppId) -> bool {
-        let is_behind = || self.covers(app) && node.here(app).is_none() && !app.is_any();
+        let is_behind = || self.covers(app) && node.apps().here(app).is_none() && !app.is_any();
         (self.of(app).is_some() || is_behind()) && app != node.app_id()
     }
 
@@ -105,7 +108,7 @@ impl Holds {
 
     /// Says why an app is not online.
     pub(crate) fn explain(&self, node: &Node, app: &AppId) -> Text {
-        match (self.error(app), node.refusal_by(app)) {
+        match (self.error(app), node.apps().refusal_by(app)) {
             (Some(error), _) => Text::format(format_args!("cannot reach `{app}`: {error}")),
             (None, Some(why)) => {
                 Text::format(format_args!("{why}: {}", refusal::describe(app, why)))
@@ -118,7 +121,7 @@ impl Holds {
     pub(crate) fn outage(&self, node: &Node) -> Option<Text> {
         let error = self
             .latest_error(|_| true)
-            .filter(|_| node.online().next().is_none())?;
+            .filter(|_| node.apps().online().next().is_none())?;
         Some(Text::format(format_args!(
             "cannot reach any worker: {error}"
         )))

@@ -74,9 +74,9 @@ impl Queues {
                 queue.bytes.max(queue.retried.1),
             )
         });
-        let (caps, memory) = (io.node.backlog_caps(), self.memory.max(held));
+        let (caps, memory) = (io.node.memory().backlog_caps(), self.memory.max(held));
         let fits = (count == 0 || (count < caps.count && held + bytes <= caps.bytes))
-            && (memory == 0 || memory + bytes <= io.node.memory_max() / 4);
+            && (memory == 0 || memory + bytes <= io.node.memory().max() / 4);
         self.has_refused |= !fits;
         fits.then_some(()).ok_or(Refused::Full)
     }

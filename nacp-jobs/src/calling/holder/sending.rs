@@ -39,7 +39,7 @@ impl Holder {
         if let Some(entry) = self.remove(io, token)
             && let Kind::Call { id: Some(id), .. } = entry.kind
         {
-            io.node.abandon_call(io.now, &entry.to, &id);
+            io.node.calling().abandon_call(io.now, &entry.to, &id);
         }
     }
 
@@ -77,7 +77,9 @@ impl Holder {
             limit: Limit::Grace,
         };
         let linked = self.send(io, to, terms, |io| {
-            io.node.subscribe_as(io.now, login, to, pattern, token)
+            io.node
+                .calling()
+                .subscribe_as(io.now, login, to, pattern, token)
         })?;
         let subscription = Subscription {
             pattern: pattern.clone(),
@@ -122,8 +124,9 @@ impl Holder {
             return Ok(None);
         }
         // The node would report a route error for what is only a wait.
-        let may_have_route =
-            io.node.has_gateway() || io.node.link_state(to).is_some() || to == io.node.app_id();
+        let may_have_route = io.node.apps().has_gateway()
+            || io.node.link_state(to).is_some()
+            || to == io.node.app_id();
         let sent = if may_have_route {
             send(io)
         } else {

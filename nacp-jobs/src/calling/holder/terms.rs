@@ -46,7 +46,7 @@ impl Terms {
     pub(crate) fn expiry(&self, io: &Io) -> Option<Instant> {
         match self.limit {
             Limit::Timeout(at) => Some(at),
-            Limit::Grace => Some(after(self.since, io.node.reconnect_grace())),
+            Limit::Grace => Some(after(self.since, io.node.apps().reconnect_grace())),
             Limit::Unlimited => None,
         }
     }

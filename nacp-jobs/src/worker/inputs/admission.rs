@@ -109,7 +109,7 @@ impl Worker {
         }
         job.is_cancellable = self.slots.asks_for_abort(&job.name, opening.is_some());
         if self.slots.is_reopenable(&job.name) {
-            io.node.set_reopenable(&request.running);
+            io.node.draining().set_reopenable(&request.running);
         }
         if let Some(opening) = opening {
             job.detail().opening = Some(Box::new(opening));
@@ -253,7 +253,7 @@ impl Worker {
         let scope = scope::of(io, &request.from);
         self.jobs
             .check_limits(&access::payer(Some(&scope), &request.from))?;
-        io.node.memory_refusal(request).map_or(Ok(()), Err)
+        io.node.jobs().memory_refusal(request).map_or(Ok(()), Err)
     }
 
     pub(super) fn insert_requested(
@@ -322,7 +322,7 @@ impl Worker {
 
 /// As [`detached`], without a copy if the payload is most of a large message.
 fn take_over(io: &Io, from: &AppId, payload: &Payload) -> Payload {
-    let account = io.node.account_of(from);
+    let account = io.node.memory().account_of(from);
     let bytes = account.and_then(|account| account.detach(payload.as_cbor()));
     let taken = bytes.and_then(|bytes| Payload::from_received(bytes).ok());
     taken.unwrap_or_else(|| detached(payload))

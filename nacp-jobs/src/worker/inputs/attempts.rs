@@ -117,7 +117,7 @@ impl Worker {
 
     /// Stops the attempts whose hub cannot be reached again, now that `app` has refused this one for good.
     pub(crate) fn handle_refused(&mut self, io: &mut Io, app: &AppId) {
-        let was_last_gateway = io.node.gateways().next().is_none()
+        let was_last_gateway = io.node.apps().gateways().next().is_none()
             && io.node.link(app).is_none_or(|link| link.is_gateway);
         let cut_off = self.jobs.select(&|job| {
             let (hub, attempt) = (&job.header.from, job.attempt());

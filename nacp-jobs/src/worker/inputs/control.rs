@@ -164,6 +164,7 @@ impl Worker {
         }
         let mut charge = io
             .node
+            .memory()
             .account_of(from)
             .map(|account| account.charge(Mailbox::COST));
         if job.run().is_none() {

@@ -43,7 +43,11 @@ impl Worker {
         let answer = self.outcomes.answer(key).ok_or_else(|| key.not_found())?;
         Ok(match answer.result() {
             Some(_) => Ok(Reply::Result(answer.into_payload())),
-            None => Err(failure::for_user(&io.node, io.node.user_of(app), answer)),
+            None => Err(failure::for_user(
+                &io.node,
+                io.node.users().user_of(app),
+                answer,
+            )),
         })
     }
 

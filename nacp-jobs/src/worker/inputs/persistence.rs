@@ -71,7 +71,7 @@ impl Worker {
         record.header.format = FORMAT;
         let digest = Digest::of_any_language(&record.argument);
         let mut job = Job::keyed(key, Some(digest), record);
-        job.charge = io.node.charge_stored(job.caller(), &job.argument);
+        job.charge = io.node.jobs().charge_stored(job.caller(), &job.argument);
         let (is_aborted, is_crashing) = (job.is_aborted(), is_crashing(&job));
         (job.is_restored, job.is_abort_committed) = (true, is_aborted);
         let id = self.jobs.insert(io, job);

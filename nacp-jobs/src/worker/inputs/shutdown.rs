@@ -66,7 +66,7 @@ impl Worker {
         let is_queued = |job: &Job| !self.store.holds(job) && job.state == State::Queued;
         for id in self.jobs.select(&is_queued) {
             for (_, reader) in self.readers.of(id) {
-                io.node.set_unstarted(&reader.running);
+                io.node.draining().set_unstarted(&reader.running);
             }
         }
     }

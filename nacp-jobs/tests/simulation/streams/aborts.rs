@@ -66,6 +66,7 @@ fn the_first_status_of_a_dropped_cancellable_job_gets_an_abort() {
     for _ in 0..2 {
         let token = peer.token();
         peer.node
+            .jobs()
             .tell(peer.now, &job.running, (Tell::State, &status), Some(token))
             .unwrap();
         peer.exchange();

@@ -60,13 +60,14 @@ impl Crowd {
         if self.is_traced {
             let node = self.server.endpoint.node();
             let charges = self.peers.iter().map(|it| {
-                node.account_of(it.node.app_id())
+                node.memory()
+                    .account_of(it.node.app_id())
                     .map_or(0, |it| it.used() >> 10)
             });
             println!(
                 "round {}: {} KiB, {:?}",
                 self.round,
-                node.memory_used() >> 10,
+                node.memory().used() >> 10,
                 Vec::from_iter(charges)
             );
         }

@@ -339,8 +339,9 @@ impl Host {
                 && env.rng.one_in(6)
             {
                 // As if handlers held that app's arguments.
-                let bytes = (node.memory_max() / 16 * 7).saturating_sub(node.memory_used());
+                let bytes = (node.memory().max() / 16 * 7).saturating_sub(node.memory().used());
                 _held = node
+                    .memory()
                     .account_of(&it.from)
                     .map(|account| account.charge(bytes));
             }
@@ -351,7 +352,7 @@ impl Host {
         }
         let refusals = |node: &Node| node.totals().count_of(Reason::ProcessorRejected);
         // Below this, rule 6.2.4 refuses nothing.
-        let is_full = node.memory_used() > node.memory_max() / 8 * 3;
+        let is_full = node.memory().used() > node.memory().max() / 8 * 3;
         let before = refusals(node);
         node.handle_message(now, peer, Inbound { bytes, decoded });
         match subject.filter(|_| is_full && refusals(node) > before) {

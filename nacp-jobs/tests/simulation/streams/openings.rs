@@ -103,8 +103,12 @@ fn a_caller_without_memory_refuses_the_next_streams_and_keeps_the_others() {
         let open = [(); 73].map(|()| Job::called(peer));
         let node = peer.endpoint.node();
         // Each open pair may still take 1 KiB, and each further one 3.5 KiB.
-        let bytes = MEMORY_MAX / 32 * 15 - node.memory_used() - 73 * 1024 - 2 * 3584;
-        let _held = node.account_of(peer.node.app_id()).unwrap().charge(bytes);
+        let bytes = MEMORY_MAX / 32 * 15 - node.memory().used() - 73 * 1024 - 2 * 3584;
+        let _held = node
+            .memory()
+            .account_of(peer.node.app_id())
+            .unwrap()
+            .charge(bytes);
         let mut submission = Submission::new(job(&peer.node, "duplex", Payload::null()));
         submission.open_streams().unwrap();
         let calls = [(); 3].map(|()| {

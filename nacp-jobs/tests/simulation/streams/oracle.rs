@@ -36,9 +36,9 @@ pub(super) fn check_read(stream: &Stream, item: &Payload) {
 }
 
 pub(super) fn check_memory(node: &Node) {
-    let used = node.memory_used();
+    let used = node.memory().used();
     assert!(
-        used < node.memory_max() / 2,
+        used < node.memory().max() / 2,
         "17.7 memory reaches the mark for eviction: {used}"
     );
 }
@@ -268,6 +268,6 @@ pub(super) fn check_charges(env: &Env, host: &mut Host) {
     while endpoint.node_mut().poll_transmit().is_some() || endpoint.poll_effect(env.now()).is_some()
     {
     }
-    let used = endpoint.node().memory_used();
+    let used = endpoint.node().memory().used();
     assert!(used == 0, "a charge is leaked: {used}");
 }

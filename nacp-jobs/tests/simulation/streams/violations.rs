@@ -237,6 +237,9 @@ fn a_dropped_link_leaves_only_a_pair_and_its_complete_items_charged() {
         job.send(peer, 0, 100, FIVE);
         peer.endpoint.node_mut().terminate_now(peer.now);
         peer.exchange();
-        assert_eq!(peer.endpoint.node().memory_used(), 1536 + FIVE.len() as u64);
+        assert_eq!(
+            peer.endpoint.node().memory().used(),
+            1536 + FIVE.len() as u64
+        );
     }
 }

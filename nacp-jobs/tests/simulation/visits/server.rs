@@ -149,7 +149,7 @@ impl Server {
     pub(super) fn arrive(&mut self, wish: Wish) {
         let (now, node) = (self.now(), self.endpoint.node_mut());
         let peer = node.handle_connected(now, Origin::Accepted(Source::Unknown));
-        node.set_visitor(peer);
+        node.users_mut().set_visitor(peer);
         let random = u128::from_be_bytes(self.rng.bytes()[..16].try_into().unwrap());
         let request = self.oracle.begin(wish);
         self.next_request = request + 1;
@@ -303,7 +303,12 @@ impl Server {
                 node.handle_admitted(now, it.id, Verdict::Admit, terms);
             }
             Effect::Node(Event::Request(it)) => {
-                let user = node.requesting_user(&it.running).unwrap().id().unwrap();
+                let user = node
+                    .users()
+                    .requesting_user(&it.running)
+                    .unwrap()
+                    .id()
+                    .unwrap();
                 let headers = it.options.unwrap().headers;
                 self.start(Task::Call(it.running), &headers, &user, &it.payload);
             }

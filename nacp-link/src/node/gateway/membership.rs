@@ -46,14 +46,6 @@ impl Node {
         self.out.totals.count(Reason::Dropped);
     }
 
-    /// Returns the declarations of an app that is connected here or to another gateway of the fabric.
-    #[doc(hidden)]
-    pub fn member(&self, app: &AppId) -> Option<&Decl> {
-        let here = self.here(app).map(|info| &info.decl);
-        let elsewhere = || Some(&self.fabric.as_ref()?.find(app)?.1.decl);
-        here.or_else(elsewhere)
-    }
-
     pub(crate) fn place_elsewhere(&self, app: &AppId) -> Place {
         let fabric = self.fabric.as_deref();
         fabric.map_or(Place::Unknown, |fabric| fabric.place(app, self.out.now()))
@@ -211,7 +203,7 @@ impl Node {
                 Some((gateway, instance)) => self.contest(&app, gateway, instance),
                 None => self.decide_claims(&app),
             }
-            if self.here(&app).is_none() {
+            if self.apps().here(&app).is_none() {
                 self.carry_held(&app);
                 self.announce(&app);
             }

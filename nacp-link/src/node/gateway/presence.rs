@@ -69,6 +69,7 @@ impl Node {
     /// Returns the payload of a notice.
     pub(super) fn presence_of(&mut self, app: &AppId) -> Payload {
         let here = self
+            .apps()
             .here(app)
             .map(|info| info.native.map(|native| native.instance));
         let found = here.or_else(|| {

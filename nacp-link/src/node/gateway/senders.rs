@@ -108,7 +108,9 @@ impl Node {
         let owner = match user.role {
             // Another gateway of the fabric may deliver the message.
             Role::Local => Some(self.app_id().clone()),
-            Role::Verified | Role::Stranger => self.owner_of(user).filter(|it| *it != user.name),
+            Role::Verified | Role::Stranger => {
+                self.users().owner_of(user).filter(|it| *it != user.name)
+            }
         };
         User {
             owner,

@@ -10,12 +10,6 @@ use crate::node::Node;
 use crate::{Admittance, Cause, PeerId, Role, Terms, Undelivered, User, UserId, Verdict};
 
 impl Node {
-    /// Sends each app the `hash` of its user's name. Call it before the first connection.
-    #[doc(hidden)]
-    pub fn tag_users(&mut self, hash: fn(&str) -> [u8; 16]) {
-        self.user_hash = Some(hash);
-    }
-
     /// Adds the user to an admission, or turns it into a refusal if the app cannot be that user.
     pub(super) fn identify_user(
         &mut self,

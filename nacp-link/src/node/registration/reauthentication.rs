@@ -45,66 +45,12 @@ impl Node {
         self.update_touched();
     }
 
-    /// Returns the login to which a request that is made now belongs.
-    #[doc(hidden)]
-    pub const fn login(&self) -> Login {
-        self.logins.current()
-    }
-
-    /// Checks whether a request of this login may still go to an app, as [`request_as`](Self::request_as) does.
-    ///
-    /// # Errors
-    ///
-    /// [`Undelivered::UserChanged`] if the request could run as another user than the one that has made it.
-    #[doc(hidden)]
-    #[inline]
-    pub fn check_login(&self, login: Login, to: &AppId) -> Result<(), Undelivered> {
-        let is_allowed = self.logins.allows(login, to);
-        is_allowed.then_some(()).ok_or(Undelivered::UserChanged)
-    }
-
-    /// Returns as whom an app has known this node during a login, or `None` if it has not said.
-    #[doc(hidden)]
-    pub fn user_at(&self, login: Login, app: &AppId) -> Option<KnownUser> {
-        let is_online = self.link_state(app) == Some(LinkState::Online);
-        if !self.logins.has_tag(app) {
-            return is_online.then_some(KnownUser::App);
-        }
-        let tag = self.logins.tag_during(login, app, is_online)?;
-        Some(tag.user(&self.config.app_id, self.user_hash?))
-    }
-
-    /// As [`user_at`](Self::user_at), for the apps that a load-balanced call may go to: those that are online, or else those that
-    /// were. Returns each user once.
-    #[doc(hidden)]
-    pub fn users_at_any(
-        &self,
-        login: Login,
-        ability: &str,
-        among: Option<&AppId>,
-    ) -> Vec<KnownUser> {
-        let user_of = |app: &AppId| {
-            let is_among = |among| app.lookup(|it| (it == among).then_some(())).is_some();
-            let is_worker = among.is_none_or(is_among) && self.may_offer(app, ability);
-            self.user_at(login, app).filter(|_| is_worker)
-        };
-        let online = self.links.iter().filter(|(_, link)| {
-            link.state() == LinkState::Online && abilities(link).any(|it| **it == *ability)
-        });
-        let mut users = Vec::from_iter(online.filter_map(|(_, link)| user_of(link.app())));
-        if users.is_empty() {
-            users.extend(self.logins.offering(ability).filter_map(user_of));
-        }
-        users.sort_unstable();
-        users.dedup();
-        users
-    }
-
     /// Checks a request that is bound to a [user](Login::of_user). It enters only an online link, which is dropped if its tag changes.
     #[cold]
     pub(crate) fn check_user(&mut self, login: Login, to: &AppId) -> Result<(), Undelivered> {
         let is_online = self.link_state(to) == Some(LinkState::Online);
-        match self.user_at(self.login(), to).filter(|_| is_online) {
+        let user = self.users().user_at(self.logins.current(), to);
+        match user.filter(|_| is_online) {
             Some(user) if Login::of_user(user) == login => Ok(()),
             Some(_) => Err(Undelivered::UserChanged),
             None => {
@@ -143,7 +89,7 @@ impl Node {
     /// Leaves out the clients behind a gateway, whose declarations would outlast their share of the memory.
     fn remember_abilities(&mut self, key: LinkKey) {
         if let Some(link) = self.links.get(key).filter(|_| !self.is_guest(key)) {
-            let user = self.user_at(self.login(), link.app());
+            let user = self.users().user_at(self.logins.current(), link.app());
             let names = abilities(link).filter(|_| matches!(user, Some(KnownUser::Principal(_))));
             (self.logins).remember_abilities(link.app(), names.cloned().collect());
         }
@@ -198,7 +144,7 @@ impl Node {
     }
 }
 
-fn abilities(link: &Link) -> impl Iterator<Item = &Text> {
+pub(crate) fn abilities(link: &Link) -> impl Iterator<Item = &Text> {
     let declared = link.session().info().map(|info| &info.decl.abilities);
     declared.into_iter().flatten().map(|entry| &entry.name)
 }

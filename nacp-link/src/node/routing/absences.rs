@@ -61,7 +61,7 @@ impl Node {
     }
 
     /// Returns when an absent app must be looked for again, in case a notice was lost. `None` if that is now.
-    pub(super) fn absent_until(&self, now: Instant, app: &AppId) -> Option<Instant> {
+    pub(crate) fn absent_until(&self, now: Instant, app: &AppId) -> Option<Instant> {
         let online = self.gateways.online(&self.links).into_iter();
         // `None` is the least, so one gateway without a report suffices.
         let oldest = online
@@ -73,11 +73,5 @@ impl Node {
         }
         let until = oldest.checked_add(wait.max(MIN_WAIT));
         until.filter(|until| now < *until)
-    }
-
-    /// Returns whether every gateway has lately said that an app is absent, and will report its return.
-    #[doc(hidden)]
-    pub fn is_absent(&self, now: Instant, app: &AppId) -> bool {
-        self.absent_until(now, app).is_some()
     }
 }

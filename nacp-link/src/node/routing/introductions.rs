@@ -328,12 +328,6 @@ impl Node {
         link.is_some_and(|link| link.session().introduction().unanswered_by().is_some())
     }
 
-    /// Returns why an app behind a gateway has refused our last introduction, unless it has left a later one unanswered.
-    #[doc(hidden)]
-    pub fn refusal_by(&self, app: &AppId) -> Option<Reason> {
-        self.refusals.get(app)
-    }
-
     pub(crate) fn refuse_introduction(&mut self, to: &Introduced, why: Reason) {
         self.out.totals.count(why);
         self.answer_introduction(to, Response::not_ok(to.id.clone(), why.as_str()));

@@ -85,7 +85,7 @@ fn a_waiting_signal_can_be_abandoned_but_not_withdrawn() {
     let (_, second) = send(&mut world, &job, input("m2"));
     let now = world.now();
     world.node(0).abandon(now, &app("z"), &first);
-    assert!(!world.node(0).withdraw(now, &app("z"), &second));
+    assert!(!world.node(0).calling().withdraw(now, &app("z"), &second));
     say(&mut world, &gateway, "z", ack(job));
     assert_eq!(gateway.heard_since(&world, mark), ["signal m2"]);
 }
@@ -258,7 +258,7 @@ fn a_signal_is_sent_before_it_is_evicted_from_ack_pending() {
 fn a_notice_leaves_at_once_and_is_repeated_at_the_ack_of_its_request() {
     let (mut world, gateway, job) = with_job();
     let (mark, now) = (world.mark(), world.now());
-    world.node(0).abandon_job(now, &app("z"), &job);
+    world.node(0).jobs().abandon_job(now, &app("z"), &job);
     world.run();
     assert_eq!(gateway.heard_since(&world, mark), [NOTICE]);
     let first = gateway.last(&world, NOTICE).clone();

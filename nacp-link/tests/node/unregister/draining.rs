@@ -15,7 +15,7 @@ fn start() -> (World, Hand) {
 
 fn wait(world: &mut World) -> Token {
     let (now, token) = (world.now(), world.token());
-    world.node(0).wait_delivered(now, token);
+    world.node(0).draining().wait_delivered(now, token);
     world.run();
     token
 }

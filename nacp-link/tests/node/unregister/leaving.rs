@@ -35,7 +35,7 @@ fn the_list_has_what_is_running_or_has_an_unacknowledged_response() {
         ask(&mut world, &hand, label);
     }
     let (_, queued) = world.sites[0].running["queued"].clone();
-    world.node(0).set_unstarted(&queued);
+    world.node(0).draining().set_unstarted(&queued);
     world.answer(0, "done");
     world.answer(0, "answered");
     world.answer_with(0, "rejected", Answer::rejected("no"));
@@ -169,10 +169,11 @@ fn after_its_unregister_a_node_still_handles_parts_status_notices_and_heartbeats
     let (now, (a, job)) = (world.now(), world.sites[1].running["job"].clone());
     let call = world.sites[1].requests[&call].clone();
     let node = world.node(1);
-    node.tell(now, &job, (Tell::State, &payload("s1")), None)
+    node.jobs()
+        .tell(now, &job, (Tell::State, &payload("s1")), None)
         .unwrap();
-    node.abandon_call(now, &a, &call);
-    node.probe(now, &a);
+    node.calling().abandon_call(now, &a, &call);
+    node.apps_mut().probe(now, &a);
     world.advance(ms(100));
     let handled = world.sites[0]
         .events

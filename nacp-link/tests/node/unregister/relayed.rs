@@ -8,7 +8,7 @@ use super::*;
 /// The hand is the node's gateway, and speaks as `z`, which has introduced itself.
 fn half_open() -> (World, Hand) {
     let mut world = World::with([quiet("a")]);
-    world.node(0).report_evidence();
+    world.node(0).calling().report_evidence();
     let mut z = world.chosen(0, "g", true);
     (z.app, z.is_gateway) = (app("z"), false);
     introduce(&mut world, &z);
@@ -318,7 +318,7 @@ fn a_request_that_was_given_back_is_older_than_the_next_link() {
 #[test]
 fn a_late_copy_of_a_refused_request_does_not_start_behind_an_older_open_one() {
     let mut world = World::with([quiet("a"), quiet("z"), quiet("g").is_gateway(true)]);
-    world.node(0).report_evidence();
+    world.node(0).calling().report_evidence();
     let wire = world.link(0, 2);
     let mut old = world.native(2, "z");
     old.node = app("a");
@@ -354,7 +354,7 @@ fn a_late_copy_of_a_refused_request_does_not_start_behind_an_older_open_one() {
 fn a_successor_is_not_told_of_a_request_that_will_fail_with_the_session() {
     let (mut world, mut z) = online(&json!({}));
     let (once, repeatable) = (send(&mut world), send(&mut world));
-    world.node(0).set_at_most_once(&app("z"), &once);
+    world.node(0).calling().set_at_most_once(&app("z"), &once);
     assert_eq!(introduce(&mut world, &z)["open"], json!([once, repeatable]));
     world.advance(ms(1));
     z.restart();

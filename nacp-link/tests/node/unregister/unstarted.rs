@@ -5,7 +5,7 @@ use super::*;
 /// The node has transmitted `N` requests to the hand.
 fn start<const N: usize>() -> (World, Hand, [Token; N], [MessageId; N]) {
     let mut world = World::with([quiet("b")]);
-    world.node(0).report_evidence();
+    world.node(0).calling().report_evidence();
     let hand = world.native(0, "a");
     let tokens = std::array::from_fn(|n| world.request(0, "a", &format!("q{n}")));
     world.run();
@@ -56,7 +56,7 @@ fn an_unregister_without_a_readable_list_ends_the_link_and_proves_nothing() {
 #[test]
 fn the_list_of_a_foreign_app_proves_nothing() {
     let mut world = World::with([quiet("b")]);
-    world.node(0).report_evidence();
+    world.node(0).calling().report_evidence();
     let hand = world.foreign(0, "a");
     let token = world.request(0, "a", "q0");
     world.run();

@@ -247,7 +247,7 @@ impl World {
         let (now, token) = (self.now(), self.token());
         let (_, running) = self.sites[site].running[event].clone();
         let (what, node) = ((Tell::Part, &payload(label)), self.node(site));
-        assert_eq!(node.tell(now, &running, what, Some(token)), Ok(()));
+        assert_eq!(node.jobs().tell(now, &running, what, Some(token)), Ok(()));
         token
     }
 

@@ -25,7 +25,7 @@ impl Users {
             quiet("g").is_gateway(true),
         ];
         let mut world = World::with(core.into_iter().chain(tabs.iter().map(|tab| quiet(tab))));
-        world.node(SERVER).tag_users(|user| {
+        world.node(SERVER).users_mut().tag_users(|user| {
             let mut bytes = user.bytes();
             std::array::from_fn(|_| bytes.next().unwrap_or(0))
         });

@@ -39,7 +39,8 @@ impl Oracle {
         let streams: u64 = peers.iter().map(|it| it.plan.streams as u64).sum();
         let node = server.endpoint.node();
         let used = node
-            .memory_used()
+            .memory()
+            .used()
             .min(server.heap as u64 + PER_STREAM * streams + PER_LINK * peers.len() as u64);
         self.waits.resize(peers.len(), (0, 0));
         for (peer, (all, needless)) in peers.iter().zip(&mut self.waits) {
@@ -47,7 +48,7 @@ impl Oracle {
                 .plan
                 .items
                 .iter()
-                .all(|size| used + size + 4 <= node.memory_max() / 4);
+                .all(|size| used + size + 4 <= node.memory().max() / 4);
             *all = if peer.is_blocked { *all + 1 } else { 0 };
             *needless = if peer.is_blocked && is_ample {
                 *needless + 1
@@ -71,7 +72,7 @@ fn check_memory(server: &Server, peers: &[Peer], round: u64) {
         server.peak_charge,
     );
     assert!(
-        peak < node.memory_max() / 2,
+        peak < node.memory().max() / 2,
         "17.7 memory reaches the mark for eviction: round {round}"
     );
     // Tables grow by doubling, and keep their size.
@@ -82,6 +83,7 @@ fn check_memory(server: &Server, peers: &[Peer], round: u64) {
     );
     for peer in peers.iter().filter(|it| it.plan.conduct != Conduct::Deaf) {
         let charged = node
+            .memory()
             .account_of(peer.node.app_id())
             .map_or(0, |it| it.used());
         let earned = PER_LINK
@@ -109,7 +111,7 @@ pub(super) fn check_items(server: &Server, peers: &[Peer]) {
 /// Checks a second in which all peers are silent. Only a shortage of memory is polled, once for all streams.
 pub(super) fn check_idle(server: &mut Server, peers: &[Peer], now: Instant) {
     let node = server.endpoint.node();
-    let polls = if node.memory_used() + 4 > node.memory_max() / 8 {
+    let polls = if node.memory().used() + 4 > node.memory().max() / 8 {
         50
     } else {
         0

@@ -254,6 +254,7 @@ impl Peer {
         self.segments_sent += 1;
         let to = server.endpoint.node().app_id();
         self.node
+            .jobs()
             .send_segment(now, to, payload, true, Token(self.last_token))
             .unwrap();
     }

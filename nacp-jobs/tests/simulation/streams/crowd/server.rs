@@ -106,7 +106,7 @@ impl Server {
             }
         });
         self.heap += allocations.bytes_current;
-        self.peak_charge = self.peak_charge.max(self.endpoint.node().memory_used());
+        self.peak_charge = self.peak_charge.max(self.endpoint.node().memory().used());
     }
 
     fn transmit(&mut self) {

@@ -71,7 +71,7 @@ impl Process {
         let endpoint = &mut self.host.endpoint;
         match drain.phase {
             Phase::Jobs => {
-                endpoint.node_mut().refuse_calls();
+                endpoint.node_mut().draining().refuse_calls();
                 scene.schedule(drain.deploy.others[1], index, Action::OthersDone);
                 (drain.phase, drain.awaits_others) = (Phase::Calls, true);
             }

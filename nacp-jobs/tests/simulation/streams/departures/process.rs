@@ -171,7 +171,11 @@ impl Process {
         client.is_away |= change.cause == Cause::PeerDraining;
         if change.state == LinkState::Online {
             if client.leaves {
-                self.host.endpoint.node_mut().leave_on_drain(&change.app);
+                self.host
+                    .endpoint
+                    .node_mut()
+                    .draining()
+                    .leave_on_drain(&change.app);
             }
             let was_away = std::mem::take(&mut client.is_away);
             let has_moved = client.host.replace(self.backend) != Some(self.backend);

@@ -55,6 +55,7 @@ impl Process {
         self.host
             .endpoint
             .node()
+            .apps()
             .native_of(&app_id(server))
             .copied()
     }
@@ -240,7 +241,7 @@ impl Process {
             && let Ok(PeerInfo {
                 native: Some(new), ..
             }) = PeerInfo::from_introduction(&response.payload)
-            && let Some(known) = self.host.endpoint.node().native_of(&message.from)
+            && let Some(known) = self.host.endpoint.node().apps().native_of(&message.from)
             && let (client, server) = (self.host.index, index_of(&message.from))
             && scene.instances[server] == Some(new.instance)
             && known.instance != new.instance

@@ -123,7 +123,7 @@ impl Process {
                 scene.cut_off(index_of(&change.app), self.host.index)
             }
             Effect::Node(Event::Settled { .. }) if self.server.phase == Phase::FinishingJobs => {
-                self.host.endpoint.node_mut().refuse_calls();
+                self.host.endpoint.node_mut().draining().refuse_calls();
                 self.server.phase = Phase::FinishingCalls;
                 self.deliver_if_drained(scene);
             }

@@ -119,8 +119,10 @@ impl Program for Process {
                 }
             }
             Action::Send(kind, server) => {
-                let (number, login) =
-                    (scene.oracle.begin(host.index), host.endpoint.node().login());
+                let (number, login) = (
+                    scene.oracle.begin(host.index),
+                    host.endpoint.node().users().login(),
+                );
                 scene
                     .env
                     .trace(host.index, format_args!("request {number}"));
@@ -260,11 +262,17 @@ impl Process {
                 node.handle_admitted(now, it.id, Verdict::Admit, terms_of(scene, &it))
             }
             Effect::Node(Event::Subscribed { app, pattern, .. }) => drop(
-                node.user_of(&app)
+                node.users()
+                    .user_of(&app)
                     .map(|user| start(&pattern, &user.id().unwrap())),
             ),
             Effect::Node(Event::Request(it)) => {
-                let user = node.requesting_user(&it.running).unwrap().id().unwrap();
+                let user = node
+                    .users()
+                    .requesting_user(&it.running)
+                    .unwrap()
+                    .id()
+                    .unwrap();
                 let answer = start(&it.options.unwrap().headers[NUMBER], &user);
                 node.respond(now, &it.running, answer, None);
             }

@@ -140,7 +140,11 @@ impl Process {
     pub(super) fn follow_link(&mut self, scene: &mut Scene, change: &LinkChange) {
         let (leaves, server) = (scene.cluster.leaves[self.host.index], index_of(&change.app));
         if change.state == LinkState::Online && leaves {
-            self.host.endpoint.node_mut().leave_on_drain(&change.app);
+            self.host
+                .endpoint
+                .node_mut()
+                .draining()
+                .leave_on_drain(&change.app);
         } else if change.state == LinkState::Dropped {
             self.paces.remove(&server);
         } else if change.cause == Cause::PeerDraining {

@@ -51,7 +51,7 @@ impl Server {
     pub(super) fn check_cancellations(&mut self, node: &Node) {
         // A link stays online if the response to an introduction shows a new session, so no event reports that.
         for client in 0..GATEWAY {
-            if let Some(&new) = node.native_of(&app_id(client))
+            if let Some(&new) = node.apps().native_of(&app_id(client))
                 && let Some(old) = self.clients.insert(client, new)
                 && (old.instance, old.link) != (new.instance, new.link)
             {

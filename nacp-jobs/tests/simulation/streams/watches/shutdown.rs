@@ -62,7 +62,7 @@ impl Process {
         }
         let (now, endpoint) = (scene.env.now(), &mut self.host.endpoint);
         let jobs = endpoint.jobs(now);
-        endpoint.node_mut().wait_delivered(now, EARLIER);
+        endpoint.node_mut().draining().wait_delivered(now, EARLIER);
         endpoint.drain(now);
         endpoint.wait_idle(now, IDLE);
         let has_other_jobs = jobs.iter().any(|job| !is_reopenable(&job.name));
@@ -117,7 +117,7 @@ impl Process {
             EARLIER => shutdown.has_earlier_responses = false,
             IDLE => {
                 shutdown.is_idle = true;
-                self.host.endpoint.node_mut().refuse_calls();
+                self.host.endpoint.node_mut().draining().refuse_calls();
                 self.host
                     .endpoint
                     .wait_delivered(scene.env.now(), DELIVERED);
