@@ -5,7 +5,6 @@
 )]
 
 mod account;
-mod allocations;
 mod compact;
 mod decoding;
 mod deflate;

@@ -1,4 +1,11 @@
 //! What encoding and decoding take from the heap.
+//!
+//! In a binary of its own, because the counting allocator writes to zeroed memory, of which a test in `codec` takes over a gigabyte.
+
+#![expect(
+    clippy::unwrap_used,
+    reason = "what a test builds is good, or the test fails"
+)]
 
 use std::hint::black_box;
 
