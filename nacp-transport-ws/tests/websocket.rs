@@ -4,6 +4,7 @@
     reason = "a test that fails in its set-up has failed"
 )]
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -277,10 +278,7 @@ async fn goodbyes_are_said_and_heard() {
     let (mut ours, mut theirs) = server().await;
     theirs.close(None).await.unwrap();
     assert_eq!(ours.read(&mut [0; 8]).await.unwrap(), 0);
-    assert!(matches!(
-        theirs.next().await,
-        Some(Ok(Message::Close(None)))
-    ));
+    assert_matches!(theirs.next().await, Some(Ok(Message::Close(None))));
     assert!(
         ours.write_all(&frame(0)).await.is_err(),
         "nothing follows a goodbye"
@@ -288,10 +286,7 @@ async fn goodbyes_are_said_and_heard() {
 
     let (mut ours, mut theirs) = client().await;
     ours.shutdown().await.unwrap();
-    assert!(matches!(
-        theirs.next().await,
-        Some(Ok(Message::Close(None)))
-    ));
+    assert_matches!(theirs.next().await, Some(Ok(Message::Close(None))));
 }
 
 #[tokio::test]
@@ -327,14 +322,11 @@ async fn what_speaks_no_http_is_told_from_what_ends() {
     let (near, mut far) = duplex(4096);
     far.write_all(b"SSH-2.0-OpenSSH_9.2\r\n\r\n").await.unwrap();
     let refused = WebSocket::connect(near, "ws://h").await.unwrap_err();
-    assert!(
-        matches!(refused, UpgradeError::Protocol { .. }),
-        "{refused:?}"
-    );
+    assert_matches!(refused, UpgradeError::Protocol { .. });
 
     let (near, _far) = duplex(4096);
     let refused = WebSocket::connect(near, "http://h").await.unwrap_err();
-    assert!(matches!(refused, UpgradeError::Url { .. }), "{refused:?}");
+    assert_matches!(refused, UpgradeError::Url { .. });
 }
 
 /// What the reference implementation has sent: `w1-websocket`.
@@ -387,7 +379,7 @@ async fn an_invalid_handshake_gets_an_http_response() {
             .await
             .unwrap();
         let error = WebSocket::accept(server, |_| Ok(())).await.unwrap_err();
-        assert!(matches!(error, UpgradeError::Protocol { .. }), "{error}");
+        assert_matches!(error, UpgradeError::Protocol { .. }, "{error}");
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();
         assert_eq!(response.get(9..12), Some(status), "{request}");

@@ -1,5 +1,6 @@
 //! The evicted keys in a worker's and a hub's store do not run again.
 
+use std::assert_matches;
 use std::path::Path;
 use std::time::Duration;
 
@@ -58,10 +59,7 @@ fn an_evicted_key_stays_in_a_new_store_and_in_the_first_that_had_one() -> Result
         }
         for store in [&new, StoreFile::unpack(".", name)?.path()] {
             let repeated = run(store, is_hub, "paid")?;
-            assert!(
-                matches!(repeated, Err(RequestError::Expired(_))),
-                "{repeated:?}"
-            );
+            assert_matches!(repeated, Err(RequestError::Expired(_)));
             assert_eq!(run(store, is_hub, "other")??, 7);
         }
     }

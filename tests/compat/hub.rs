@@ -1,5 +1,6 @@
 //! Hub stores written by each release open with all their jobs. `programs/write_hub.rs` defines the contents.
 
+use std::assert_matches;
 use std::fs;
 use std::time::Duration;
 
@@ -147,7 +148,7 @@ async fn outcomes_are_retained(apps: &Apps) -> Result<()> {
     let failure = apps.join("render", "failed").await.unwrap_err();
     assert_eq!(failure.remote_error().unwrap(), "out of film");
     let abort = apps.join("render", "aborted").await;
-    assert!(matches!(abort, Err(RequestError::Aborted(_))), "{abort:?}");
+    assert_matches!(abort, Err(RequestError::Aborted(_)));
     Ok(())
 }
 

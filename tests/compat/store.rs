@@ -1,5 +1,6 @@
 //! Job stores written by each release open with all their jobs. `programs/write_store.rs` defines the contents.
 
+use std::assert_matches;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -169,10 +170,7 @@ async fn queued_jobs_start_in_order_of_submission(apps: &Apps) -> Result<()> {
 
 async fn an_abort_in_progress_is_final(apps: &Apps) -> Result<()> {
     let outcome = apps.join("render", "aborting").await;
-    assert!(
-        matches!(outcome, Err(RequestError::Aborted(_))),
-        "{outcome:?}"
-    );
+    assert_matches!(outcome, Err(RequestError::Aborted(_)));
     assert!(apps.started(&["aborting"]).is_empty());
     Ok(())
 }
@@ -181,10 +179,7 @@ async fn an_abort_in_progress_is_final(apps: &Apps) -> Result<()> {
 async fn failed_and_aborted_jobs_run_again_only_on_request(apps: &Apps) -> Result<()> {
     for key in ["aborted", "failed"] {
         let outcome = apps.join("render", key).await;
-        assert!(
-            matches!(outcome, Err(RequestError::NotFound(_))),
-            "{outcome:?}"
-        );
+        assert_matches!(outcome, Err(RequestError::NotFound(_)));
         assert_eq!(apps.run(key, 8).await?, "0..8 later -");
         assert_eq!(apps.started(&[key]), [key]);
     }
@@ -195,7 +190,7 @@ async fn failures_and_aborts_are_retained(apps: &Apps) -> Result<()> {
     let failure = apps.join("render", "failed").await.unwrap_err();
     assert_eq!(failure.remote_error().unwrap(), "out of film");
     let abort = apps.join("render", "aborted").await;
-    assert!(matches!(abort, Err(RequestError::Aborted(_))), "{abort:?}");
+    assert_matches!(abort, Err(RequestError::Aborted(_)));
     assert!(apps.started(&["aborted", "failed"]).is_empty());
     Ok(())
 }

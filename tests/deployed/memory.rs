@@ -1,5 +1,6 @@
 //! At the memory limit, the user pays (specification, section 6.2).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -282,12 +283,12 @@ async fn a_message_that_is_too_large_is_reported_with_both_sizes(route: Route) {
 
     logs::capture();
     let error = ann.shop.quote(Order::new(1).padded(3_000_000)).await;
-    assert!(matches!(
+    assert_matches!(
         error,
         Err(CallError::Request(RequestError::Undelivered(
             Undelivered::TooLarge
         )))
-    ));
+    );
     logs::assert_logged(&["too large", "app=shop bytes=3000", "limit=2097152"]);
 
     let nothing = stream::empty::<std::io::Result<Line>>();

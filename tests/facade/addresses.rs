@@ -1,5 +1,7 @@
 //! Addresses with colons in them, from what a user writes to a link that is online.
 
+use std::assert_matches;
+
 use nacp::connection::{Target, TransportError};
 use nacp::transport::ConnectError as TcpError;
 use nacp::{ConnectError, NApp, StartError};
@@ -124,8 +126,9 @@ async fn what_is_no_address_is_told_before_any_dial() -> Outcome {
         }
         let listening = NApp::builder("server").listen(text).start().await;
         if text != "host:0" {
-            assert!(
-                matches!(listening, Err(StartError::Listen { .. })),
+            assert_matches!(
+                listening,
+                Err(StartError::Listen { .. }),
                 "{text}: {listening:?}"
             );
         }
@@ -141,10 +144,7 @@ async fn what_is_no_address_is_told_before_any_dial() -> Outcome {
 async fn an_app_without_a_policy_listens_for_other_machines_only_if_it_says_so() -> Outcome {
     let open = || NApp::builder("server").listen("0.0.0.0:0");
     let refused = open().start().await;
-    assert!(
-        matches!(refused, Err(StartError::Open { .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(StartError::Open { .. }));
     open().admit_everybody().start().await?;
     let nobody = nacp::auth::Allowlist::new([]);
     open().policy(nobody).start().await?;

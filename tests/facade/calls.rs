@@ -1,5 +1,6 @@
 //! Requests: abilities, their errors, the built-in ones.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::support::{Net, Outcome, sees, target, within};
@@ -43,7 +44,7 @@ over_both! {
         assert_eq!(app.request::<String>("math", "whoami", &()).await?, "client");
 
         let error = app.request::<()>("math", "fail", &()).await.unwrap_err();
-        assert!(matches!(&error, RequestError::Failed(told) if told.why.as_deref() == Some("processor-failed")));
+        assert_matches!(&error, RequestError::Failed(told) if told.why.as_deref() == Some("processor-failed"));
         assert_eq!(error.to_string(), "failed: out of luck");
         // `unwrap` prints this form.
         assert_eq!(
@@ -55,20 +56,20 @@ over_both! {
         assert_eq!(error.remote_error().as_deref(), Some("invalid digit found in string"));
 
         let error = app.request::<()>("math", "custom", &()).await.unwrap_err();
-        assert!(matches!(error, RequestError::Failed(_)));
+        assert_matches!(error, RequestError::Failed(_));
         assert_eq!(error.why(), Some("too-early"));
 
         let error = app.request::<()>("math", "add", "no numbers").await.unwrap_err();
-        assert!(matches!(error, RequestError::Refused(_)));
+        assert_matches!(error, RequestError::Refused(_));
         assert_eq!(error.why(), Some("processor-rejected"));
 
         let error = app.request::<()>("math", "nothing", &()).await.unwrap_err();
-        assert!(matches!(error, RequestError::NotFound(_)));
+        assert_matches!(error, RequestError::NotFound(_));
         assert_eq!(error.why(), Some("processor-failed"));
         assert_eq!(error.to_string(), "not found: no ability handler registered for 'nothing'");
 
         let wrong = app.request::<String>("math", "add", &Add { a: 1, b: 2 }).await;
-        assert!(matches!(wrong, Err(RequestError::Decode(_))));
+        assert_matches!(wrong, Err(RequestError::Decode(_)));
 
         let sent = Payload::from_cbor(vec![0x1b, 0, 0, 0, 0, 0, 0, 0, 5])?;
         let echoed = app.request_raw("math", "raw", sent.clone()).await?;
@@ -164,7 +165,7 @@ over_both! {
         let error = app.request::<()>("client", "x", &()).await.unwrap_err();
         assert_eq!(error, RequestError::Undelivered(Undelivered::SelfAddressed));
         let error = app.request::<()>("", "x", &()).await.unwrap_err();
-        assert!(matches!(error, RequestError::App(_)));
+        assert_matches!(error, RequestError::App(_));
         Ok(())
     }
 
@@ -221,7 +222,7 @@ over_both! {
         let wrong = target(&server).replacen("server@", "other@", 1);
         let error = within("the failure", client.connect(wrong).into_future()).await.unwrap_err();
         let ConnectError::Register(error) = error else { panic!("{error}") };
-        assert!(matches!(error, DialError::ResponseTimeout | DialError::ExpectMismatch { .. }));
+        assert_matches!(error, DialError::ResponseTimeout | DialError::ExpectMismatch { .. });
         Ok(())
     }
 }
@@ -229,17 +230,17 @@ over_both! {
 #[tokio::test]
 async fn what_is_wrong_with_a_builder_is_told_by_start() {
     let start = NApp::builder("").start().await;
-    assert!(matches!(start, Err(StartError::App(_))));
+    assert_matches!(start, Err(StartError::App(_)));
     let ability = async |(): ()| Ok::<_, HandlerError>(());
     let start = NApp::builder("a")
         .ability("x", ability)
         .ability("x", ability);
-    assert!(matches!(
+    assert_matches!(
         start.start().await,
         Err(StartError::DuplicateHandler { .. })
-    ));
+    );
     let start = NApp::builder("a").ack_timeout(Duration::ZERO).start().await;
-    assert!(matches!(start, Err(StartError::Config(_))));
+    assert_matches!(start, Err(StartError::Config(_)));
     let start = NApp::builder("a").listen("127.0.0.1").start().await;
     let Err(StartError::Listen { address, .. }) = start else {
         panic!("it listens");
@@ -315,21 +316,15 @@ async fn a_peer_that_is_none_is_told_apart_from_one_that_closes() -> Outcome {
     let error = within("the fault", app.connect(addr).into_future())
         .await
         .unwrap_err();
-    assert!(
-        matches!(
-            error,
-            ConnectError::Fault {
-                reason: "version-mismatch"
-            }
-        ),
-        "{error:?}"
+    assert_matches!(
+        error,
+        ConnectError::Fault {
+            reason: "version-mismatch"
+        }
     );
     let error = within("the close", app.connect(addr).into_future())
         .await
         .unwrap_err();
-    assert!(
-        matches!(error, ConnectError::Register(DialError::TransportClosed)),
-        "{error:?}"
-    );
+    assert_matches!(error, ConnectError::Register(DialError::TransportClosed));
     Ok(())
 }

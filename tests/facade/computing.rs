@@ -4,6 +4,7 @@
     reason = "sleeping occupies a thread as computing does, however many cores there are"
 )]
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -229,7 +230,7 @@ async fn a_computing_job_reports_at_once_and_delays_nothing_else() -> Outcome {
         }
         assert!(via == Via::Hub || last == 2, "step {last} ran");
         let outcome = job.response::<()>().await;
-        assert!(matches!(outcome, Err(RequestError::Aborted(_))));
+        assert_matches!(outcome, Err(RequestError::Aborted(_)));
     }
     Ok(())
 }

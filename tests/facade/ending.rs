@@ -1,5 +1,6 @@
 //! The end of a node, from wherever it comes.
 
+use std::assert_matches;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake};
@@ -156,10 +157,7 @@ async fn nothing_is_taken(client: &NApp) -> Outcome {
         .unwrap_err();
     assert_eq!(error, SendError::Undelivered(TERMINATED));
     let error = client.connect("127.0.0.1:1").await.unwrap_err();
-    assert!(
-        matches!(error, ConnectError::Register(DialError::Terminated)),
-        "{error:?}"
-    );
+    assert_matches!(error, ConnectError::Register(DialError::Terminated));
     client.disconnect("server").await?;
     assert_eq!(client.emit("x", &1)?, 0);
     let nothing = nacp::monitor::NodeInfo::default();
@@ -231,10 +229,7 @@ async fn a_dial_and_a_register_that_are_under_way_end_with_the_node() -> Outcome
     let (_held, _) = within("the connection", silent.accept()).await?;
     client.terminate_now();
     let error = within("the end", registering).await?.unwrap_err();
-    assert!(
-        matches!(error, ConnectError::Register(DialError::Terminated)),
-        "{error:?}"
-    );
+    assert_matches!(error, ConnectError::Register(DialError::Terminated));
     Ok(())
 }
 

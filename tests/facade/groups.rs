@@ -1,5 +1,6 @@
 //! Membership and load balancing (specification, section 9).
 
+use std::assert_matches;
 use std::future::IntoFuture as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -146,7 +147,7 @@ over_both! {
         let worker = worker(&net, "worker", &Heard::default(), &goes_on).start().await?;
         worker.connect(target(&hub)).await?;
         let error = within("its end", hub.run_any::<u32>("render", "no number").into_future()).await;
-        assert!(matches!(error, Err(RequestError::Refused(_))), "{error:?}");
+        assert_matches!(error, Err(RequestError::Refused(_)));
         Ok(())
     }
 
@@ -284,7 +285,7 @@ async fn a_lost_worker_ends_the_work_with_the_truth_or_another_does_it_again() -
     let other = worker(&net, "other", &heard, &goes_on).start().await?;
     other.connect(target(&hub)).await?;
     let error = within("the truth", once).await?.unwrap_err();
-    assert!(matches!(error, RequestError::Gone(_)), "{error:?}");
+    assert_matches!(error, RequestError::Gone(_));
     crate::support::until("the job again", || heard.len() == 3).await;
     goes_on.add_permits(3);
     assert_eq!(within("a result", again).await??, 4);

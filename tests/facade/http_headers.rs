@@ -1,5 +1,6 @@
 //! HTTP headers in the handshakes of a WebSocket dial (specification, section 14).
 
+use std::assert_matches;
 use std::future::IntoFuture as _;
 
 use async_trait::async_trait;
@@ -184,7 +185,7 @@ async fn expose_auth_decides_whether_headers_may_be_read_on_the_way() -> Outcome
     };
     let careful = NApp::builder("careful").transport(Public).start().await?;
     let refused = within("a refusal", connect(&careful).keep_trying().into_future()).await;
-    assert!(matches!(refused, Err(ConnectError::Exposed)), "{refused:?}");
+    assert_matches!(refused, Err(ConnectError::Exposed));
     let careless = NApp::builder("careless").transport(Public).expose_auth();
     connect(&careless.start().await?).await?;
     Ok(())

@@ -2,6 +2,7 @@
 //!
 //! They take Node and what `npm ci` installs in `js`: `cargo test -p nacp --test facade -- --ignored javascript`.
 
+use std::assert_matches;
 use std::future::IntoFuture as _;
 use std::process::Stdio;
 use std::time::Duration;
@@ -227,7 +228,7 @@ with_each! {
         let failed = pair.call::<()>("fail", ()).await.unwrap_err();
         assert!(failed.to_string().contains("on purpose"), "{failed}");
         let missing = pair.call::<()>("nothing", ()).await.unwrap_err();
-        assert!(matches!(missing, RequestError::NotFound(_)), "{missing:?}");
+        assert_matches!(missing, RequestError::NotFound(_));
 
         let ask = async |name: &str, argument: Value| {
             pair.call::<Value>("ask", json!({"name": name, "argument": argument})).await
@@ -300,7 +301,7 @@ with_each! {
         within("the start", job.next()).await;
         job.abort().await?;
         let aborted = within("the end", job.response::<()>()).await.unwrap_err();
-        assert!(matches!(aborted, RequestError::Aborted(_)), "{aborted:?}");
+        assert_matches!(aborted, RequestError::Aborted(_));
 
         // The other way round.
         let done = pair.call::<Value>("run", json!({"job": "count", "argument": 5, "signals": [["pause"]]})).await?;
@@ -379,7 +380,7 @@ with_each! {
         sees(&pair.rust, JS, LinkState::Offline).await;
         skip(GRACE).await;
         let gone = within("the end", job.response::<u32>()).await.unwrap_err();
-        assert!(matches!(gone, RequestError::Gone(Undelivered::PeerGone)), "{gone:?}");
+        assert_matches!(gone, RequestError::Gone(Undelivered::PeerGone));
         assert!(asked.await?.is_err());
         while pair.child.next_line().await != "dropped rust" {}
         pair.proxy.refuse(false);
@@ -433,7 +434,7 @@ with_each! {
         let mut events = pair.rust.subscribe(JS, "n").await?;
         pair.restart().await;
         let lost = within("the end", job.response::<u32>()).await.unwrap_err();
-        assert!(matches!(lost, RequestError::Gone(Undelivered::SessionLost)), "{lost:?}");
+        assert_matches!(lost, RequestError::Gone(Undelivered::SessionLost));
         // The subscription is made again.
         let heard = async {
             loop {

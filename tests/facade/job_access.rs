@@ -1,5 +1,6 @@
 //! Permissions to offer, watch and control jobs, and key scopes (specification, 15.6).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp::auth::{Allowed, Allowlist, Grants, JobAccess, JobAction, Rights, Wish};
@@ -127,17 +128,11 @@ async fn users_keep_their_own_keys_across_a_restart() -> Outcome {
         .await?
         .response::<u32>()
         .await;
-    assert!(
-        matches!(guessed, Err(RequestError::NotFound(_))),
-        "{guessed:?}"
-    );
+    assert_matches!(guessed, Err(RequestError::NotFound(_)));
     assert_eq!(second.jobs("worker").await?, []);
     let mut own = second.run("worker", "export", &2).key("report").await?;
     own.abort().await?;
-    assert!(matches!(
-        own.response::<u32>().await,
-        Err(RequestError::Aborted(_))
-    ));
+    assert_matches!(own.response::<u32>().await, Err(RequestError::Aborted(_)));
 
     job.signal(&()).await?;
     assert_eq!(

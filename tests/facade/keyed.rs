@@ -1,5 +1,6 @@
 //! Jobs with idempotency keys (specification, section 15).
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use nacp::{HandlerError, JobContext, RequestError};
@@ -78,7 +79,7 @@ over_both! {
         assert_eq!(within("the answer", job.response::<u32>()).await?, 7);
         assert_eq!(within("the answer", elsewhere.response::<u32>()).await?, 8);
         let none = client.run("worker", "work", &8).key("").await;
-        assert!(matches!(none, Err(RequestError::Key)));
+        assert_matches!(none, Err(RequestError::Key));
         Ok(())
     }
 

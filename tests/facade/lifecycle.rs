@@ -1,5 +1,6 @@
 //! The lifecycle of a link and of its messages, end to end.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp::connection::{DialError, Reconnect};
@@ -173,10 +174,7 @@ async fn a_link_lives_from_its_register_to_the_end_of_its_node() -> Outcome {
     );
     assert_eq!(a.info(), nacp::monitor::NodeInfo::default());
     let late = a.connect(line.target()).await;
-    assert!(
-        matches!(late, Err(ConnectError::Register(DialError::Terminated))),
-        "{late:?}"
-    );
+    assert_matches!(late, Err(ConnectError::Register(DialError::Terminated)));
     sees(&b, "a", LinkState::Dropped).await;
     Ok(())
 }

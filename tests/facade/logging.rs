@@ -1,5 +1,6 @@
 //! Each report is logged once through `tracing`, at its level (specification, section 13).
 
+use std::assert_matches;
 use std::fmt::{self, Write as _};
 use std::future::IntoFuture as _;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -92,7 +93,7 @@ async fn each_report_is_one_event_of_tracing_whether_or_not_the_bus_listens() ->
     let _listened_to = client.events();
     client.connect("server@server").await?;
     let lost = client.request::<()>("nobody", "work", &()).await;
-    assert!(matches!(lost, Err(RequestError::UnknownApp(_))));
+    assert_matches!(lost, Err(RequestError::UnknownApp(_)));
     // One of each on either side, and one where it happened.
     assert_eq!(kept.count(Level::DEBUG, "nact:peer:connect"), 2);
     assert_eq!(kept.count(Level::INFO, "nacp:internal:napp:success"), 2);
@@ -119,10 +120,7 @@ async fn who_waits_for_an_app_is_told_once_why_and_not_at_all_if_waiting_is_in_v
     for none in ["late@localhost:", "late@carrier-pigeon://coop"] {
         let waiting = client.connect(none).keep_trying().into_future();
         let error = timeout(Duration::from_secs(60), waiting).await?;
-        assert!(
-            matches!(error, Err(ConnectError::Transport(_))),
-            "{error:?}"
-        );
+        assert_matches!(error, Err(ConnectError::Transport(_)));
     }
     assert_eq!(kept.count(Level::WARN, "cannot connect yet"), 1);
     Ok(())

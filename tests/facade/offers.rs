@@ -1,5 +1,6 @@
 //! What an app offers: how it describes itself, and how it changes while the app runs.
 
+use std::assert_matches;
 use std::collections::HashMap;
 
 use bytes::Bytes;
@@ -47,16 +48,16 @@ over_both! {
         };
         assert_eq!((kind, name.as_str()), ("ability", "add"));
         let other = client.request::<i32>("server", "other", &json!({"a": 1})).await;
-        assert!(matches!(other, Err(RequestError::NotFound(_))), "{other:?}");
+        assert_matches!(other, Err(RequestError::NotFound(_)));
 
         assert!(server.remove_ability("add") && server.remove_job("same"));
         assert!(!server.remove_ability("add") && !server.remove_job("add"));
         assert_eq!(client.introduce("server").await?, nacp::monitor::Decl::default());
         let gone = client.request::<i32>("server", "add", &json!({"a": 1})).await;
-        assert!(matches!(gone, Err(RequestError::NotFound(_))), "{gone:?}");
+        assert_matches!(gone, Err(RequestError::NotFound(_)));
         let mut gone = client.run("server", "same", &5).await?;
         let gone = gone.response::<i32>().await;
-        assert!(matches!(gone, Err(RequestError::NotFound(_))), "{gone:?}");
+        assert_matches!(gone, Err(RequestError::NotFound(_)));
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! An operator sees and steers the jobs of others (specification, section 15).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp::connection::MemoryTransport;
@@ -72,10 +73,10 @@ over_both! {
         assert_eq!(within("a report", job.next()).await.ok_or("a report")?.decode::<u32>()?, 7);
         worker.steer("worker", &job.id(), Signal::Abort).await?;
         let error = within("the answer", job.response::<()>()).await.unwrap_err();
-        assert!(matches!(error, RequestError::Aborted(_)), "{error:?}");
+        assert_matches!(error, RequestError::Aborted(_));
         assert_eq!(error.to_string(), "aborted: told to end");
         let gone = operator.steer("worker", &job.id(), Signal::Abort).await.unwrap_err();
-        assert!(matches!(gone, RequestError::NotFound(_)), "{gone:?}");
+        assert_matches!(gone, RequestError::NotFound(_));
         let gone = worker.steer("worker", &MessageId::new("x")?, Signal::Pause).await.unwrap_err();
         assert_eq!(gone.to_string(), "not found: no job `x` runs here");
         Ok(())

@@ -1,5 +1,6 @@
 //! A caller's retries and offline timeouts.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,12 +53,12 @@ async fn a_job_that_fails_is_asked_for_again_as_often_as_its_caller_says() -> Ou
             assert_eq!(error.unwrap_err().why(), Some("key-in-use"));
             continue;
         }
-        assert!(matches!(error, Err(RequestError::Failed(_))), "{error:?}");
+        assert_matches!(error, Err(RequestError::Failed(_)));
         assert_eq!((started.len(), clock.ms()), (5, 90_000));
 
         // What was refused would be refused again.
         let error = ask(u32::MAX, 5).await;
-        assert!(matches!(error, Err(RequestError::Refused(_))), "{error:?}");
+        assert_matches!(error, Err(RequestError::Refused(_)));
         assert_eq!((started.len(), clock.ms()), (6, 90_000));
     }
     Ok(())
@@ -79,7 +80,7 @@ async fn a_job_that_was_aborted_is_not_asked_for_again() -> Outcome {
     until("the start", || started.len() == 1).await;
     job.abort().await?;
     let error = job.response::<()>().await;
-    assert!(matches!(error, Err(RequestError::Aborted(_))), "{error:?}");
+    assert_matches!(error, Err(RequestError::Aborted(_)));
     assert_eq!(started.len(), 1);
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Authorization of admitted apps (specification, section 10).
 
+use std::assert_matches;
+
 use nacp::auth::{Allowed, Grants};
 use nacp::events::SubscribeError;
 use nacp::jobs::Signal;
@@ -70,9 +72,9 @@ over_both! {
         assert_eq!(other.jobs("worker").await?.len(), 0);
         assert_eq!(operator.jobs("worker").await?.len(), 1);
         let steered = other.steer("worker", &job.id(), Signal::Abort).await;
-        assert!(matches!(steered, Err(RequestError::NotFound(_))), "{steered:?}");
+        assert_matches!(steered, Err(RequestError::NotFound(_)));
         operator.steer("worker", &job.id(), Signal::Abort).await?;
-        assert!(matches!(job.response::<()>().await, Err(RequestError::Aborted(_))));
+        assert_matches!(job.response::<()>().await, Err(RequestError::Aborted(_)));
         Ok(())
     }
 }

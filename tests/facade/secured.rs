@@ -1,5 +1,6 @@
 //! Who an app is, proved by certificates and Unix users, and what goes over the wire (specification, section 10).
 
+use std::assert_matches;
 use std::fs;
 use std::future::IntoFuture as _;
 use std::time::Duration;
@@ -76,7 +77,7 @@ async fn apps_know_each_other_by_their_certificates() -> Outcome {
     assert!(error.to_string().contains("certificate"), "{error}");
     // An authority of our own vouches for apps, so one must be named.
     let nameless = client.connect(&*server.listen_addresses()[0]).await;
-    assert!(matches!(nameless, Err(ConnectError::Transport(_))));
+    assert_matches!(nameless, Err(ConnectError::Transport(_)));
     Ok(())
 }
 
@@ -94,13 +95,13 @@ async fn each_side_tells_whose_authority_is_not_trusted() -> Outcome {
         }
     };
     let unknown = error(strangers.tls("client"), named(&server)).await;
-    assert!(matches!(unknown.as_deref(), Some(TlsError::UnknownIssuer)));
+    assert_matches!(unknown.as_deref(), Some(TlsError::UnknownIssuer));
     let ours = authority.path("ca.pem");
     let distrusted = error(strangers.tls("client").authorities(ours), named(&server)).await;
-    assert!(matches!(distrusted.as_deref(), Some(TlsError::Distrusted)));
+    assert_matches!(distrusted.as_deref(), Some(TlsError::Distrusted));
     let other = format!("other@{}", server.listen_addresses()[0]);
     let other = error(authority.trusted(), other).await;
-    assert!(matches!(other.as_deref(), Some(TlsError::OtherName)));
+    assert_matches!(other.as_deref(), Some(TlsError::OtherName));
     Ok(())
 }
 
@@ -161,10 +162,7 @@ async fn a_fallback_is_plain_text_only_with_its_scheme() -> Outcome {
     let client = NApp::builder("client").start().await?;
     let refused = client.connect(target(plain.to_string())).await;
     let expected = TargetError::Unencrypted(plain.to_string());
-    assert!(
-        matches!(&refused, Err(ConnectError::Target(error)) if *error == expected),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, Err(ConnectError::Target(error)) if *error == expected);
     client.connect(target(format!("tcp://{plain}"))).await?;
     Ok(())
 }
@@ -277,7 +275,7 @@ async fn a_credential_goes_only_where_nobody_else_can_read_it() -> Outcome {
     let server = server.start().await?;
     let client = net.node("client").auth("sesame").start().await?;
     let refused = client.connect(target(&server)).await;
-    assert!(matches!(refused, Err(ConnectError::Exposed)), "{refused:?}");
+    assert_matches!(refused, Err(ConnectError::Exposed));
     let client = net
         .node("client")
         .auth("sesame")

@@ -1,5 +1,6 @@
 //! What draining waits for, what termination releases, and an app whose runtime is gone.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -260,12 +261,9 @@ fn an_app_that_outlives_its_runtime_fails_with_terminated() -> Outcome {
             assert_eq!(earlier.await.unwrap(), terminated);
             assert_eq!(client.request("server", "wait", &1).await, terminated);
             let connected = client.connect(target(&server)).await;
-            assert!(
-                matches!(
-                    connected,
-                    Err(ConnectError::Register(DialError::Terminated))
-                ),
-                "{connected:?}"
+            assert_matches!(
+                connected,
+                Err(ConnectError::Register(DialError::Terminated))
             );
             assert!(client.terminate().now_or_never().is_some());
         }));

@@ -1,5 +1,6 @@
 //! Jobs with a key that outlive their worker (specification, section 15).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -220,7 +221,7 @@ over_both! {
         let client = client(&net, &worker).await?;
         let mut job = client.run("again", "steps", &2).key("a").await?;
         let error = within("the answer", job.response::<u32>()).await.unwrap_err();
-        assert!(matches!(error, RequestError::Aborted(_)), "{error:?}");
+        assert_matches!(error, RequestError::Aborted(_));
         assert_eq!(steps.done.all(), [1]);
         Ok(())
     }
@@ -295,7 +296,7 @@ over_both! {
         shelf.may_write.close();
         let mut job = client.run("worker", "steps", &2).key("a").await?;
         assert_eq!(within("the refusal", job.accepted()).await, Err(Undelivered::Discarded));
-        assert!(matches!(job.response::<u32>().await, Err(RequestError::Failed(_))));
+        assert_matches!(job.response::<u32>().await, Err(RequestError::Failed(_)));
         assert_eq!(steps.done.len(), 0);
         Ok(())
     }
@@ -331,7 +332,7 @@ over_both! {
         let draining = tokio::spawn(async move { drained.drain(Duration::from_secs(10)).await });
         until("the last checkpoint", || shelf.len() == 4).await;
         let late = client.run("worker", "brief", &()).await?.response::<u32>().await;
-        assert!(matches!(late, Err(RequestError::Refused(_))), "{late:?}");
+        assert_matches!(late, Err(RequestError::Refused(_)));
         let later = client.run("worker", "long", &true).key("b").await?;
         within("the job's acceptance", later.accepted()).await?;
         goes_on.add_permits(1);

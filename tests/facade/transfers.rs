@@ -1,5 +1,6 @@
 //! Large messages, slow lines, and futures dropped half-way.
 
+use std::assert_matches;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -214,7 +215,7 @@ async fn one_frame_of_sixty_four_mebibytes_counts_as_life_while_it_comes() -> Ou
             | Body::Response(_)
             | Body::Signal { .. }
             | Body::Notify { .. }
-            | Body::Ack { .. }) => assert!(matches!(other, Body::Ack { .. }), "{other:?}"),
+            | Body::Ack { .. }) => assert_matches!(other, Body::Ack { .. }),
         }
         tokio::task::yield_now().await;
     }

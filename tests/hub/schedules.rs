@@ -1,5 +1,6 @@
 //! Recurring jobs (specification, 16.7.9).
 
+use std::assert_matches;
 use std::time::{Duration, UNIX_EPOCH};
 
 use nacp::auth::Allowed;
@@ -180,10 +181,7 @@ async fn reloading_keeps_unchanged_schedules_and_refuses_invalid_ones(
 
     cluster.config.schedules = vec![unknown];
     let builder = NApp::builder("hub").hub(cluster.database.standby(), cluster.config.clone());
-    assert!(matches!(
-        builder.start().await,
-        Err(StartError::Schedule(_))
-    ));
+    assert_matches!(builder.start().await, Err(StartError::Schedule(_)));
     Ok(())
 }
 

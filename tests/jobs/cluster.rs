@@ -250,11 +250,7 @@ pub(crate) async fn results(jobs: Vec<Job>) -> Result<Vec<u32>, RequestError> {
 macro_rules! assert_fails {
     ($result:expr, $variant:ident) => {{
         let result = $result;
-        assert!(
-            matches!(result, Err(nacp::RequestError::$variant { .. })),
-            "expected {}, got {result:?}",
-            stringify!($variant)
-        );
+        std::assert_matches!(result, Err(nacp::RequestError::$variant { .. }));
         result.unwrap_err()
     }};
 }

@@ -1,5 +1,7 @@
 //! Invariant 12: one job or caller does not harm another.
 
+use std::assert_matches;
+
 use nacp::auth::{Applicant, Decision};
 use nacp::{Builder, HandlerError, JobContext, NApp, Payload};
 use nacp_test_support::logs::assert_logged;
@@ -166,7 +168,7 @@ async fn retained_results_are_limited_by_size(cluster: &mut Cluster) -> Outcome 
     }
     let mut repeated = caller.run("a", "large", &()).key(key(0)).await?;
     let repeated = repeated.response::<String>().await;
-    assert!(matches!(repeated, Err(nacp::RequestError::Expired(_))));
+    assert_matches!(repeated, Err(nacp::RequestError::Expired(_)));
     assert_logged(&["key-0", "max_result_bytes"]);
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The principal, expiry and value that a policy gives an admission.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
@@ -169,5 +170,5 @@ async fn requests_that_wait_for_room_do_not_pass_to_another_principal() {
         assert_eq!(call.await.unwrap(), gone);
     }
     let later = call().await.unwrap();
-    assert!(matches!(later, Err(RequestError::NotFound(_))), "{later:?}");
+    assert_matches!(later, Err(RequestError::NotFound(_)));
 }

@@ -4,6 +4,7 @@ mod credentials;
 #[cfg(feature = "ws")]
 mod http;
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -276,15 +277,15 @@ async fn a_change_of_network_skips_every_backoff() {
 #[tokio::test(start_paused = true)]
 async fn it_fails_for_an_invalid_target_and_after_termination() {
     let app = NApp::builder("agent").start().await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         app.connect("server@").forever(),
         Err(ConnectError::Target(_))
-    ));
+    );
     let invalid = app.connect("server@127.0.0.1:port").forever();
-    assert!(matches!(
+    assert_matches!(
         invalid,
         Err(ConnectError::Transport(TransportError::Address { .. }))
-    ));
+    );
     let agent = Site::default().agent().await;
     agent.connect("here").forever().unwrap();
     agent.terminate().await;

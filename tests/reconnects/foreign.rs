@@ -1,5 +1,6 @@
 //! A foreign worker ignores keys, so a key does not make its job repeatable (specification, 15.3.9).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp::auth::{Allowed, Grants};
@@ -59,7 +60,7 @@ async fn a_keyed_job_that_may_have_started_is_sent_again_only_if_it_is_idempoten
             }
             .unwrap();
             let crashed = timeout(OUTAGE, first).await;
-            assert!(matches!(crashed, Ok(Ok(()))), "{is_named} {successor}");
+            assert_matches!(crashed, Ok(Ok(())), "{is_named} {successor}");
             sleep(OUTAGE).await;
             let _second = start_worker(&caller, successor, false).await;
             let outcome = timeout(OUTAGE, job.response::<String>()).await.unwrap();

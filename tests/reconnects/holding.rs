@@ -5,6 +5,7 @@ mod limits;
 mod moving;
 mod terminating;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp::connection::Reconnect;
@@ -113,10 +114,10 @@ async fn a_held_job_runs_without_its_handle_but_not_after_an_abort_and_a_dropped
     let mut aborted = site.app.run("server", "collect", &0).await.unwrap();
     assert_eq!(aborted.watch().next().await, Some(JobState::Away));
     aborted.abort().await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         aborted.response::<()>().await,
         Err(RequestError::Aborted(_))
-    ));
+    );
     spawn(site.client.call(2)).await.abort();
     sleep(secs(1)).await;
     let _server = site.serve().await;

@@ -1,5 +1,6 @@
 //! `Builder::metered`, and what an app spends while its server is down.
 
+use std::assert_matches;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -88,7 +89,7 @@ async fn a_long_connect_timeout_alone_gives_a_credential_function_ten_seconds() 
     let device = start(&Arc::default(), "device", hanging).await;
     let began = Instant::now();
     let error = device.connect("server@server").await.unwrap_err();
-    assert!(matches!(error, ConnectError::Credential { .. }), "{error}");
+    assert_matches!(error, ConnectError::Credential { .. }, "{error}");
     assert_eq!(began.elapsed(), Duration::from_secs(10));
 }
 

@@ -1,5 +1,6 @@
 //! Old and new versions of a service against each other (`docs/guide/changing.md`).
 
+use std::assert_matches;
 use std::fmt::Debug;
 
 use futures_util::StreamExt as _;
@@ -263,7 +264,7 @@ async fn a_new_parameter_with_a_default_works_both_ways_but_an_old_server_ignore
 async fn a_required_parameter_refuses_the_clients_that_lack_it() {
     let without: original::ShopClient = at(required::server()).await;
     let result = without.order(2).await;
-    assert!(matches!(&result, Err(CallError::Request(it)) if it.is_permanent()));
+    assert_matches!(&result, Err(CallError::Request(it)) if it.is_permanent());
     assert_eq!(describe(result), refused("missing field `gift`"));
     let with: required::ShopClient = at(original::server()).await;
     assert_eq!(with.order(2, true).await.unwrap(), "(2,)");
@@ -390,7 +391,7 @@ async fn the_watch_of_an_old_client_continues_after_a_new_variant() {
 async fn a_server_without_a_method_responds_with_not_found() {
     let new: new::WarehouseClient = at(old::server()).await;
     let result = new.track().await;
-    assert!(matches!(&result, Err(CallError::Request(it)) if !it.is_permanent()));
+    assert_matches!(&result, Err(CallError::Request(it)) if !it.is_permanent());
     assert_eq!(describe(result), not_found("ability", "'Depot.track'"));
 }
 
@@ -467,10 +468,7 @@ async fn a_new_parameter_changes_the_argument_of_a_keyed_job_unless_it_is_none()
     assert_eq!(old.pack(2).key("k").await.unwrap(), "(2, None)");
     let new = optional::ShopClient::from(client);
     let result = new.pack(2, Some(1)).key("k").await;
-    assert!(
-        matches!(&result, Err(CallError::Request(it @ RequestError::Refused(_))) if it.why() == Some("key-in-use")),
-        "{result:?}"
-    );
+    assert_matches!(&result, Err(CallError::Request(it @ RequestError::Refused(_))) if it.why() == Some("key-in-use"));
     assert_eq!(new.pack(2, None).key("k").await.unwrap(), "(2, None)");
 }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::{StreamExt as _, stream};
 use nacp::middleware::Incoming;
@@ -120,10 +122,10 @@ async fn middleware_sees_a_handlers_panic_and_its_own_is_caught() {
         .wrap(async |_| panic!("early"));
     let (_server, app) = pair(server().handlers(inner).handlers(outer)).await;
     for name in ["outer", "inner"] {
-        assert!(matches!(
+        assert_matches!(
             app.request::<()>("server", name, &()).await,
             Err(RequestError::Panicked(_))
-        ));
+        );
     }
     let [entered, failed] = log.take().await.try_into().unwrap();
     assert_eq!(entered, "a client inner");

@@ -1,5 +1,6 @@
 //! Resumed downloads (specification, 17.10).
 
+use std::assert_matches;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -279,7 +280,7 @@ async fn an_item_of_another_type_ends_it() {
     let argument = json!({"after": 0, "to": 5});
     let mut items = resume(|_| client.download::<bool, Unlucky>("Numbers.count", &argument));
     let error = items.recv().await.unwrap_err();
-    assert!(matches!(error, CallError::Stream(StreamError::Decode(_))));
+    assert_matches!(error, CallError::Stream(StreamError::Decode(_)));
     assert_eq!((items.recv().await, site.running().await), (Ok(None), 0));
 }
 

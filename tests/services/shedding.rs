@@ -1,5 +1,7 @@
 //! Layers that apply only to calls.
 
+use std::assert_matches;
+
 use futures_util::future::try_join_all;
 use nacp::RequestError;
 use nacp::middleware::{Incoming, from_call_layer};
@@ -80,10 +82,10 @@ async fn a_request_that_has_reached_its_handler_cannot_be_shed() {
         Err(request.shed("busy"))
     };
     let (_, _server, _, client) = feed_with(|it| it.wrap(late)).await;
-    assert!(matches!(
+    assert_matches!(
         client.call(0).await.unwrap_err().into(),
         RequestError::Failed(_)
-    ));
+    );
 }
 
 #[tokio::test(start_paused = true)]

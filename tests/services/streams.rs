@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::io;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -91,10 +92,10 @@ async fn a_timeout_or_a_lost_server_never_looks_like_the_end() {
     let mut echoed = numbers.echo(idle());
     assert_eq!(echoed.recv().await, Ok(Some(1)));
     server.terminate_now();
-    assert!(matches!(
+    assert_matches!(
         echoed.recv().await,
         Err(CallError::Request(RequestError::Gone(_)))
-    ));
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -103,8 +104,5 @@ async fn an_item_of_another_type_is_the_last() {
     let texts = Client::new(&app, "server")
         .download::<String, HandlerError>("Numbers.count", &json!({"from": 1, "to": 5}));
     let items: Vec<_> = texts.collect().await;
-    assert!(matches!(
-        items[..],
-        [Err(CallError::Stream(StreamError::Decode(_)))]
-    ));
+    assert_matches!(items[..], [Err(CallError::Stream(StreamError::Decode(_)))]);
 }

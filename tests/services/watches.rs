@@ -1,5 +1,6 @@
 //! Watches (specification, 17.9).
 
+use std::assert_matches;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -227,10 +228,10 @@ async fn a_dropped_sender_ends_a_watch_after_its_last_value() {
     drop(sender);
     sleep(secs(1)).await;
     assert_eq!(value.recv().await, Ok(1));
-    assert!(matches!(
+    assert_matches!(
         value.recv().await,
         Err(CallError::Stream(StreamError::Closed))
-    ));
+    );
     assert_eq!(value.next().await, None);
 }
 
@@ -240,10 +241,10 @@ async fn a_value_of_another_type_is_an_error_and_the_watch_continues() {
     let mut value = local(values).await;
     assert_eq!(value.recv().await, Ok(1));
     sender.send_replace(json!("x".repeat(1 << 20)));
-    assert!(matches!(
+    assert_matches!(
         value.recv().await,
         Err(CallError::Stream(StreamError::Decode(_)))
-    ));
+    );
     assert_eq!(value.latest(), Some(1));
     sender.send_replace(json!(2));
     assert_eq!(value.recv().await, Ok(2));
@@ -256,10 +257,10 @@ async fn a_missing_method_is_an_error_only_before_the_first_value() {
     assert_eq!(level.recv().await, Ok(0));
     server.terminate().await;
     let rolled_back = site.app("server").listen("server").start().await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         client.level().recv().await,
         Err(CallError::Request(RequestError::NotFound(_)))
-    ));
+    );
     sleep(secs(60)).await;
     rolled_back
         .add_handlers(site.clone().into_handlers())

@@ -1,5 +1,6 @@
 //! Pause, abort, timeouts, drain and permissions apply as for any job.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp::RequestError;
@@ -30,14 +31,14 @@ async fn an_abort_fails_the_streams_even_if_the_handler_succeeds() {
     input.send_from(source([1, 2])).await.unwrap();
     handler.output.send(3).await.unwrap();
     job.abort().await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         handler.input.recv().await,
         Err(StreamError::Interrupted(Interrupted::Aborted))
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         handler.output.send(4).await,
         Err(StreamError::Interrupted(Interrupted::Aborted))
-    ));
+    );
     drop(handler.result);
     assert_eq!(
         drain(output).await,
@@ -59,10 +60,7 @@ async fn an_abort_does_not_wait_for_a_reader() {
         .unwrap();
     assert_eq!(unless_blocked(job.response::<()>()).await, None);
     job.abort().await.unwrap();
-    assert!(matches!(
-        job.response::<()>().await,
-        Err(RequestError::Aborted(_))
-    ));
+    assert_matches!(job.response::<()>().await, Err(RequestError::Aborted(_)));
 }
 
 #[tokio::test(start_paused = true)]

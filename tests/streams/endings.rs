@@ -1,5 +1,6 @@
 //! A truncated stream never looks complete, and dropping an end tells the other (17.5).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -48,9 +49,9 @@ async fn dropping_a_receiver_stops_its_sender_and_not_the_job() {
     let apps = Apps::new().await;
     let (mut input, output, mut job, mut handler) = apps.puppet().await;
     drop((output, handler.input));
-    assert!(matches!(handler.output.closed().await, StreamError::Closed));
-    assert!(matches!(input.closed().await, StreamError::Closed));
-    assert!(matches!(input.send(1).await, Err(StreamError::Closed)));
+    assert_matches!(handler.output.closed().await, StreamError::Closed);
+    assert_matches!(input.closed().await, StreamError::Closed);
+    assert_matches!(input.send(1).await, Err(StreamError::Closed));
     drop(handler.result);
     assert_eq!(job.response().await, Ok(()));
 }
@@ -193,10 +194,10 @@ async fn a_dropped_link_fails_both_streams_after_their_items() {
             RequestError::Gone(Undelivered::PeerGone).to_string()
         )
     );
-    assert!(matches!(
+    assert_matches!(
         input.close().await,
         Err(StreamError::Job(RequestError::Gone(_)))
-    ));
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -249,6 +250,6 @@ async fn a_sink_can_be_closed_twice() {
         for _ in 0..2 {
             futures_util::SinkExt::close(&mut sink).await.unwrap();
         }
-        assert!(matches!(sink.send(1).await, Err(StreamError::Closed)));
+        assert_matches!(sink.send(1).await, Err(StreamError::Closed));
     }
 }

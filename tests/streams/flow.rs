@@ -1,5 +1,6 @@
 //! Credit, memory and the sizes of items (17.3 and 17.4).
 
+use std::assert_matches;
 use std::iter::repeat_n;
 use std::time::Duration;
 
@@ -136,22 +137,19 @@ async fn a_bad_item_has_a_typed_error_and_the_stream_continues() {
     let (mut input, ..) = apps.open::<serde_json::Value, ()>("puppet").await;
     let mut handler = apps.handler().await;
     let sent = input.send("x".repeat(1998).into()).await;
-    assert!(matches!(
+    assert_matches!(
         sent,
         Err(StreamError::TooLarge {
             bytes: 2001,
             limit: 2000,
             ..
         })
-    ));
+    );
     input
         .send_from(source(["x".repeat(1997).into(), 5.into()]))
         .await
         .unwrap();
-    assert!(matches!(
-        handler.input.recv().await,
-        Err(StreamError::Decode(_))
-    ));
+    assert_matches!(handler.input.recv().await, Err(StreamError::Decode(_)));
     assert_eq!(drain(handler.input).await, (vec![5], "end".into()));
 }
 

@@ -1,5 +1,7 @@
 //! A sender as a `Sink` and as an `AsyncWrite`.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use futures_util::{FutureExt as _, SinkExt};
 use nacp::jobs::Interrupted;
@@ -19,10 +21,7 @@ async fn a_flush_reports_that_the_job_has_failed() {
         input.flush().await.unwrap_err().to_string(),
         "failed: disk full"
     );
-    assert!(matches!(
-        handler.output.flush().await,
-        Err(StreamError::Closed)
-    ));
+    assert_matches!(handler.output.flush().await, Err(StreamError::Closed));
 }
 
 #[tokio::test(start_paused = true)]
@@ -30,10 +29,10 @@ async fn a_handlers_flush_reports_an_abort() {
     let apps = Apps::new().await;
     let (.., mut handler) = apps.puppet().await;
     handler.ctx.interrupted().await;
-    assert!(matches!(
+    assert_matches!(
         handler.output.flush().await,
         Err(StreamError::Interrupted(Interrupted::Aborted))
-    ));
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -43,10 +42,10 @@ async fn a_flush_does_not_wait_for_credit_but_reports_discarded_items() {
     let handler = apps.handler().await;
     input.feed("x".repeat(200_000)).await.unwrap();
     assert!(unless_blocked(input.ready()).await.is_none());
-    assert!(matches!(input.flush().now_or_never(), Some(Ok(()))));
+    assert_matches!(input.flush().now_or_never(), Some(Ok(())));
     drop(handler.input);
     input.closed().await;
-    assert!(matches!(input.flush().await, Err(StreamError::Closed)));
+    assert_matches!(input.flush().await, Err(StreamError::Closed));
 }
 
 #[tokio::test(start_paused = true)]

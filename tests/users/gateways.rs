@@ -1,5 +1,6 @@
 //! Users behind a gateway (specification, 20.1.4 to 20.1.6 and 20.4).
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use futures_util::FutureExt as _;
@@ -33,7 +34,7 @@ async fn the_next_user_of_an_id_gets_nothing_of_the_last_one() {
         let bob = page(&site, setup, "tab", "bob").await;
         assert_eq!(bob.keys().await, [""; 0]);
         let steered = bob.app.steer("server", &job.id(), Signal::Abort).await;
-        assert!(matches!(steered, Err(RequestError::NotFound(_))));
+        assert_matches!(steered, Err(RequestError::NotFound(_)));
         let aborted = bob.app.signal("server", job.id(), Signal::Abort).await;
         aborted.unwrap();
         assert_eq!(bob.whoami("kept").await.unwrap(), "user:bob");

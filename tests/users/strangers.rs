@@ -1,5 +1,7 @@
 //! What a caller of whom nothing is known may do (specification, 20.2.3).
 
+use std::assert_matches;
+
 use super::*;
 
 in_each_setup!(a_stranger_controls_a_job_only_once_it_has_joined_it_by_its_key: open Open, open_gateway OpenGateway);
@@ -34,7 +36,7 @@ async fn a_stranger_gets_no_job_by_taking_the_id_that_has_started_it(setup: Setu
     let second = setup.client(&site, "ann/1").await;
     assert_eq!(second.jobs("server").await.unwrap(), []);
     let steered = second.steer("server", &job.id(), Signal::Abort).await;
-    assert!(matches!(steered, Err(RequestError::NotFound(_))));
+    assert_matches!(steered, Err(RequestError::NotFound(_)));
     assert_eq!(served.server.jobs("server").await.unwrap().len(), 1);
 }
 

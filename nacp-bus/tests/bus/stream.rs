@@ -1,5 +1,6 @@
 //! Event streams: capacity, gap counts and wake-ups.
 
+use std::assert_matches;
 use std::num::NonZeroUsize;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -156,7 +157,7 @@ fn a_waiting_reader_is_woken_once_by_the_event() {
         1,
         "nobody waited for the second"
     );
-    assert!(matches!(poll(&mut stream, &waker), Poll::Ready(Some(item)) if item.payload == 1));
+    assert_matches!(poll(&mut stream, &waker), Poll::Ready(Some(item)) if item.payload == 1);
 }
 
 #[test]

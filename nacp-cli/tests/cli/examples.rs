@@ -1,5 +1,6 @@
 //! Runs the examples in the help texts verbatim.
 
+use std::assert_matches;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -277,7 +278,7 @@ fn the_commands_to_begin_with_work() {
     for line in commands {
         let example = line.split_once("  ").unwrap().0;
         let run = carry_out(&world.here(&format!("nacp-cli {example}")), &world);
-        assert!(matches!(run.code, 0 | 130), "{example}: {run:?}");
+        assert_matches!(run.code, 0 | 130, "{example}: {run:?}");
         assert!(!run.stdout.is_empty(), "{example}: {run:?}");
     }
 }

@@ -98,6 +98,8 @@ impl fmt::Display for LocalCron {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use crate::{Recurrence, ScheduleError};
 
     /// Returns the ticks after a time, in UTC and without their seconds.
@@ -200,10 +202,7 @@ mod tests {
             "é * * * *",
         ] {
             let parsed = Recurrence::cron(expression, "UTC");
-            assert!(
-                matches!(parsed, Err(ScheduleError::Cron(_))),
-                "{expression}"
-            );
+            assert_matches!(parsed, Err(ScheduleError::Cron(_)), "{expression}");
         }
         for zone in ["", "Mars/Olympus", "Etc/Unknown", "../zoneinfo/UTC"] {
             let unknown = ScheduleError::TimeZone(zone.to_owned());

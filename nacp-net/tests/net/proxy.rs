@@ -1,5 +1,6 @@
 //! Dialling through an HTTP proxy.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp_net::{Proxy, RequestHeaders, Sockets, Stages, Target, Transport as _, TransportError};
@@ -48,10 +49,7 @@ async fn a_tunnel_through_a_local_proxy_is_not_private() {
     let secret = RequestHeaders::new().with("X-Key", "sesame").unwrap();
     let target = Target::at("ws://app.invalid:443").http_headers(secret);
     let dialled = sockets.dial(&target, &Stages::default()).await;
-    assert!(
-        matches!(dialled, Err(TransportError::Exposed)),
-        "{dialled:?}"
-    );
+    assert_matches!(dialled, Err(TransportError::Exposed));
 }
 
 #[tokio::test]

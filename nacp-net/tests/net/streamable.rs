@@ -1,5 +1,6 @@
 //! The client of Streamable HTTP, against a server by hand that responds as NASDK's does (specification, 14.1).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp_net::{
@@ -411,10 +412,7 @@ async fn a_server_whose_replay_ends_each_session_is_left_alone_for_its_grace_per
         .dial(&site.target, &Stages::default())
         .await
         .unwrap_err();
-    assert!(matches!(
-        cause(&error),
-        StreamableHttpError::Overflowing { .. }
-    ));
+    assert_matches!(cause(&error), StreamableHttpError::Overflowing { .. });
     assert!(!error.is_refusal());
     let [warning] = &warnings.lines()[..] else {
         panic!("{:?}", warnings.lines());
@@ -463,8 +461,5 @@ async fn both_connections_use_the_proxy_through_which_no_header_goes_unencrypted
     let secret = RequestHeaders::new().with("X-Key", "sesame").unwrap();
     let target = site.target.http_headers(secret);
     let dialled = site.sockets.dial(&target, &Stages::default()).await;
-    assert!(
-        matches!(dialled, Err(TransportError::Exposed)),
-        "{dialled:?}"
-    );
+    assert_matches!(dialled, Err(TransportError::Exposed));
 }

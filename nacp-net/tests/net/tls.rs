@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -115,7 +116,7 @@ async fn a_plain_text_server_is_reported_as_not_tls() {
     let error = dial(&Ca::new().sockets("client"), &target)
         .await
         .unwrap_err();
-    assert!(matches!(error.tls(), Some(TlsError::NotTls)), "{error}");
+    assert_matches!(error.tls(), Some(TlsError::NotTls), "{error}");
 }
 
 #[test]
@@ -219,7 +220,7 @@ async fn a_replaced_ca_no_longer_authenticates() {
             .reload_tls(old.tls("server").authorities(new.path("ca.pem")))
             .unwrap();
         let error = failure(&old.sockets("client"), &server).await;
-        assert!(matches!(error.tls(), Some(TlsError::Distrusted)), "{error}");
+        assert_matches!(error.tls(), Some(TlsError::Distrusted), "{error}");
     }
 }
 
@@ -236,7 +237,7 @@ async fn certificates_are_checked_from_end_to_end_through_a_proxy() {
     );
     let client = client.proxy(proxy_to(&server).await);
     let error = dial(&client, "other@wss://app.invalid").await.unwrap_err();
-    assert!(matches!(error.tls(), Some(TlsError::OtherName)), "{error}");
+    assert_matches!(error.tls(), Some(TlsError::OtherName), "{error}");
 }
 
 #[tokio::test]

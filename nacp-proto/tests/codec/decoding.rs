@@ -1,5 +1,7 @@
 //! Decoding of valid and invalid messages (specification, section 3).
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use ciborium::{Value, cbor};
 use nacp_proto::{
@@ -273,8 +275,8 @@ fn an_ack_with_more_than_a_mebibyte_of_ids_is_malformed() {
         let ack = message(ack_of(&[&["p"][..], &more].concat()));
         decode(ack.encode().to_bytes()).unwrap()
     };
-    assert!(matches!(of_bytes((1 << 20) - 1), Decoded::Message(_)));
-    assert!(matches!(of_bytes((1 << 20) + 1), Decoded::Malformed(_)));
+    assert_matches!(of_bytes((1 << 20) - 1), Decoded::Message(_));
+    assert_matches!(of_bytes((1 << 20) + 1), Decoded::Malformed(_));
 }
 
 #[test]
@@ -565,7 +567,7 @@ fn an_unsubscribe_without_a_usable_id_is_malformed() {
         Some(id(5.into())),
     ] {
         let decoded = decode(of_type("unsubscribe", Value::Map(vec![]), payload)).unwrap();
-        assert!(matches!(decoded, Decoded::Malformed(_)));
+        assert_matches!(decoded, Decoded::Malformed(_));
     }
 }
 

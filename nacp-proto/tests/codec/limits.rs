@@ -1,5 +1,6 @@
 //! Lengths and depths that only a hostile peer writes.
 
+use std::assert_matches;
 use std::thread;
 
 use ciborium::Value;
@@ -33,7 +34,7 @@ fn t_01_a_declared_length_without_its_bytes_is_decode_failed() {
             assert_eq!(error.reason(), "decode-failed");
 
             let error = decode(carrying(&item)).unwrap_err();
-            assert!(matches!(error, DecodeError::NotWellFormed(_)), "{error}");
+            assert_matches!(error, DecodeError::NotWellFormed(_), "{error}");
             assert!(Payload::from_cbor(item).is_err());
         }
     }
@@ -48,8 +49,9 @@ fn t_01_nesting_of_100_000_levels_is_refused_with_one_error() {
     }
     for level in [&[0x9f][..], &[0xbf, 0x01]] {
         let error = decode(carrying(&nested(level, 100_000))).unwrap_err();
-        assert!(
-            matches!(error, DecodeError::NotWellFormed(ScanError::TooDeep { .. })),
+        assert_matches!(
+            error,
+            DecodeError::NotWellFormed(ScanError::TooDeep { .. }),
             "{error}"
         );
         let error = decode(nested(level, 100_000)).unwrap_err();
@@ -143,11 +145,9 @@ fn a_head_that_rfc_8949_does_not_have_is_decode_failed() {
         .chain(bad_chunks.map(<[u8]>::to_vec));
     for item in items {
         let error = decode(carrying(&item)).unwrap_err();
-        assert!(
-            matches!(
-                error,
-                DecodeError::NotWellFormed(ScanError::InvalidHead { .. })
-            ),
+        assert_matches!(
+            error,
+            DecodeError::NotWellFormed(ScanError::InvalidHead { .. }),
             "{item:x?}: {error}"
         );
     }

@@ -1,5 +1,6 @@
 //! Values of users: made into payloads, and read out of them.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
@@ -187,11 +188,9 @@ fn raw_cbor_is_checked_and_kept_as_it_is() {
     assert_eq!(refused("f820"), PayloadError::SimpleValue { at: 0 });
     for bad in ["", "01 02", "1c", "ff", "8201", "62", "a101"] {
         let cbor = hex::decode(bad.replace(' ', "")).unwrap();
-        assert!(
-            matches!(
-                Payload::from_cbor(cbor),
-                Err(PayloadError::NotWellFormed(_))
-            ),
+        assert_matches!(
+            Payload::from_cbor(cbor),
+            Err(PayloadError::NotWellFormed(_)),
             "{bad}"
         );
     }

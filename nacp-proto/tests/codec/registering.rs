@@ -1,5 +1,7 @@
 //! The payloads of registers, introductions and their answers (specification, sections 3, 9 and 11).
 
+use std::assert_matches;
+
 use ciborium::{Value, cbor};
 use nacp_proto::{
     Body, Decl, Decoded, Entry, Instance, LinkId, Message, Native, Payload, PeerInfo,
@@ -264,7 +266,7 @@ fn a_register_that_is_none_is_malformed() {
     ] {
         let (whole, v) = (message(Body::Register(Box::new(register()))), v.unwrap());
         let bytes = changed(&whole, |keys| set(keys, "v", v.clone()));
-        assert!(matches!(decode(bytes), Ok(Decoded::Malformed(_))), "{v:?}");
+        assert_matches!(decode(bytes), Ok(Decoded::Malformed(_)), "{v:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Once a driver runs, its futures work on a thread that is not tokio's.
 
+use std::assert_matches;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, mpsc};
 
@@ -78,8 +79,9 @@ fn a_connect_that_keeps_trying_ends_with_the_runtime() {
     }
     drop(runtime);
     let error = thread.join().unwrap().unwrap_err();
-    assert!(
-        matches!(error, ConnectError::Register(DialError::Terminated)),
+    assert_matches!(
+        error,
+        ConnectError::Register(DialError::Terminated),
         "{error}"
     );
 }

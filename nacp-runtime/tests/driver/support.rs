@@ -1,5 +1,6 @@
 //! Drivers with handlers from closures, and calls with numbers.
 
+use std::assert_matches;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -148,7 +149,7 @@ impl App {
             ..request(RequestKind::Ability, "NApp.heartbeat", 0)
         };
         let settlement = within("a heartbeat", self.request(request)).await;
-        assert!(matches!(settlement, Settlement::Answered(it) if it.response.outcome.is_ok()));
+        assert_matches!(settlement, Settlement::Answered(it) if it.response.outcome.is_ok());
     }
 }
 

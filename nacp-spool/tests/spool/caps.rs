@@ -1,5 +1,7 @@
 //! The three policies at a cap.
 
+use std::assert_matches;
+
 use futures_util::FutureExt as _;
 use nacp_spool::{Overflow, SendError};
 use nacp_test_support::logs;
@@ -42,7 +44,7 @@ async fn a_close_fails_the_sends_that_wait() {
     site.report(&spool, [0]).await;
     let close = sleep(SECOND).then(|()| spool.close());
     let (sent, closed) = tokio::join!(spool.send(site.control.report(1)), close);
-    assert!(matches!((sent, closed), (Err(SendError::Closed), Ok(()))));
+    assert_matches!((sent, closed), (Err(SendError::Closed), Ok(())));
 }
 
 #[tokio::test(start_paused = true)]
@@ -54,10 +56,10 @@ async fn the_cap_on_bytes_refuses_and_also_counts_what_an_earlier_start_stored()
     assert_eq!(spool.status().bytes, 3 * 64);
     drop(spool);
     let spool = builder().open().await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         spool.send(site.control.report(3)).await,
         Err(SendError::Full)
-    ));
+    );
 }
 
 #[tokio::test(start_paused = true)]

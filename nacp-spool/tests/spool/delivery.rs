@@ -1,5 +1,6 @@
 //! Outages, restarts, and the kinds of call.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use futures_util::FutureExt as _;
@@ -159,7 +160,7 @@ async fn every_kind_of_call_is_delivered_behind_a_gateway_after_a_restart() {
     let [waiting] = &spool.status().destinations[..] else {
         panic!("{spool:?}")
     };
-    assert!(matches!(&waiting.destination, Destination::Any { name, .. } if name == "note"));
+    assert_matches!(&waiting.destination, Destination::Any { name, .. } if name == "note");
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,12 +194,12 @@ async fn a_call_that_cannot_be_sent_later_is_refused() {
         ]
     );
     let own = spool.send(app.request::<()>("agent", "note", &1)).await;
-    assert!(matches!(
+    assert_matches!(
         own,
         Err(SendError::Invalid(RequestError::Undelivered(
             Undelivered::SelfAddressed
         )))
-    ));
+    );
     assert_eq!(spool.status().records, 0);
 }
 
@@ -263,15 +264,12 @@ async fn after_the_app_has_terminated_sends_are_kept_for_the_next_start() {
     site.report(&spool, [1]).await;
     site.app.terminate().await;
     site.report(&spool, [2]).await;
-    assert!(matches!(
-        spool.wait_empty().await,
-        Err(SpoolError::Terminated)
-    ));
+    assert_matches!(spool.wait_empty().await, Err(SpoolError::Terminated));
     spool.close().await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         spool.send(site.control.report(3)).await,
         Err(SendError::Closed)
-    ));
+    );
     assert_eq!(depth(Snapshot::read(&site.path).unwrap().status()), (2, 0));
 }
 
@@ -294,10 +292,10 @@ fn a_main_that_returns_saves_its_removals_and_unlocks() {
     });
     assert_eq!(site.table.readings().len(), 5);
     runtime().block_on(async {
-        assert!(matches!(
+        assert_matches!(
             spool.send(site.control.report(5)).await,
             Err(SendError::Closed)
-        ));
+        );
         let app = NApp::builder("next").start().await.unwrap();
         assert_eq!(
             Spool::open(&app, &site.path)
@@ -339,7 +337,7 @@ async fn the_records_of_a_renamed_server_are_redirected_or_purged() {
         sleep(5 * SECOND).await;
         let old = spool.status().destinations[0].destination.clone();
         let refused = spool.redirect(&old, site.app.app_id()).await;
-        assert!(matches!(refused, Err(SpoolError::SelfAddressed)));
+        assert_matches!(refused, Err(SpoolError::SelfAddressed));
         let count = match redirects {
             true => spool.redirect(&old, renamed.app_id()).await,
             false => spool.purge(&old).await,

@@ -1,5 +1,6 @@
 //! The folder: who may open it, what else may be at its path, and the stored format.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -30,7 +31,7 @@ async fn a_second_open_is_refused_until_the_first_is_closed() {
     let first = site.open().await;
     site.report(&first, [1]).await;
     let error = site.builder().open().await.unwrap_err();
-    assert!(matches!(error.kind(), OpenErrorKind::Locked));
+    assert_matches!(error.kind(), OpenErrorKind::Locked);
     assert_eq!(error.path(), site.path);
     assert_eq!(Snapshot::read(&site.path).unwrap().status().records, 1);
     first.close().await.unwrap();
@@ -42,18 +43,15 @@ async fn a_file_a_foreign_folder_and_a_newer_format_are_refused_and_left_alone()
     let site = Site::new().await;
     let refusal = async || site.builder().open().await.unwrap_err();
     fs::write(&site.path, "text").unwrap();
-    assert!(matches!(refusal().await.kind(), OpenErrorKind::NotASpool));
+    assert_matches!(refusal().await.kind(), OpenErrorKind::NotASpool);
     assert_eq!(fs::read(&site.path).unwrap(), b"text");
     fs::remove_file(&site.path).unwrap();
 
     fs::create_dir(&site.path).unwrap();
     fs::write(site.path.join("notes.txt"), "").unwrap();
-    assert!(matches!(refusal().await.kind(), OpenErrorKind::NotASpool));
+    assert_matches!(refusal().await.kind(), OpenErrorKind::NotASpool);
     fs::write(site.path.join("nacp-spool-3"), "").unwrap();
-    assert!(matches!(
-        refusal().await.kind(),
-        OpenErrorKind::NewerFormat(3)
-    ));
+    assert_matches!(refusal().await.kind(), OpenErrorKind::NewerFormat(3));
     assert_eq!(
         Vec::from_iter(names(&site.path)),
         ["nacp-spool-3", "notes.txt"]
@@ -62,10 +60,7 @@ async fn a_file_a_foreign_folder_and_a_newer_format_are_refused_and_left_alone()
     let orphan = Spool::open(&site.app, site.path.join("a/b"))
         .await
         .unwrap_err();
-    assert!(matches!(
-        orphan.kind(),
-        OpenErrorKind::Storage(StorageError::Io(_))
-    ));
+    assert_matches!(orphan.kind(), OpenErrorKind::Storage(StorageError::Io(_)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,10 +99,10 @@ async fn options_out_of_range_are_refused_before_anything_is_created() {
         site.builder().timeout(Duration::ZERO),
         site.builder().sync_every(Duration::MAX),
     ] {
-        assert!(matches!(
+        assert_matches!(
             builder.open().await.unwrap_err().kind(),
             OpenErrorKind::InvalidOption(_)
-        ));
+        );
     }
     assert!(!site.path.exists());
     let huge = site
@@ -155,12 +150,9 @@ async fn no_send_is_confirmed_into_a_deleted_folder() {
     fs::remove_dir_all(&site.path).unwrap();
     for _ in 0..3 {
         let sent = spool.send(site.control.report(2)).await;
-        assert!(
-            matches!(
-                sent,
-                Err(nacp_spool::SendError::Storage(StorageError::Io(_)))
-            ),
-            "{sent:?}"
+        assert_matches!(
+            sent,
+            Err(nacp_spool::SendError::Storage(StorageError::Io(_)))
         );
     }
     assert_eq!(site.reasons()[0], ("storage".to_owned(), 1));
@@ -242,7 +234,7 @@ async fn a_deleted_lock_file_admits_no_second_writer() {
     let _first = site.open().await;
     fs::remove_file(site.path.join("lock")).unwrap();
     let error = site.builder().open().await.unwrap_err();
-    assert!(matches!(error.kind(), OpenErrorKind::Locked));
+    assert_matches!(error.kind(), OpenErrorKind::Locked);
 }
 
 #[cfg(unix)]

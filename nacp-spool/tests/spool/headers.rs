@@ -1,5 +1,6 @@
 //! Fixed headers are stored, and those of a function are not.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -43,7 +44,7 @@ async fn a_clients_function_needs_one_at_the_spool_and_no_token_is_stored() {
     let token = || async { anyhow::Ok([("token", "sesame")]) };
     let client = ControlClient::from(Client::new(&site.app, "control").with_headers_from(token));
     let refused = site.open().await.send(client.report(1)).await;
-    assert!(matches!(refused, Err(SendError::HeaderFunction)));
+    assert_matches!(refused, Err(SendError::HeaderFunction));
     let spool = site
         .builder()
         .headers_from(move |_| token())

@@ -1,5 +1,6 @@
 //! An agent, its folder, and a server that can be replaced.
 
+use std::assert_matches;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -152,7 +153,7 @@ impl Site {
 /// Waits until the spool is empty, for at most two virtual minutes.
 pub(crate) async fn drain(spool: &Spool) {
     let drained = tokio::time::timeout(120 * SECOND, spool.wait_empty()).await;
-    assert!(matches!(drained, Ok(Ok(()))), "{drained:?}: {spool:?}");
+    assert_matches!(drained, Ok(Ok(())), "{drained:?}: {spool:?}");
 }
 
 /// Returns the numbers of records and of dead letters.

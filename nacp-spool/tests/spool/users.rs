@@ -1,5 +1,6 @@
 //! A payment at a kiosk runs only as the user that has made it (specification, 19.7).
 
+use std::assert_matches;
 use std::future::ready;
 use std::sync::{Arc, Mutex};
 
@@ -459,7 +460,7 @@ async fn waiting_records_are_reported_count_against_the_caps_and_can_be_purged()
     town.start_servers().await;
     assert_eq!(warnings.try_recv(), Ok(("other-user".to_owned(), 2)));
     let refused = kiosk.spool.send(town.payment(4)).await;
-    assert!(matches!(refused, Err(SendError::Full)));
+    assert_matches!(refused, Err(SendError::Full));
     assert_eq!(
         kiosk.spool.purge_waiting(&own.destination).await.unwrap(),
         2

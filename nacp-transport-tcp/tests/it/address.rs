@@ -1,5 +1,6 @@
 //! Addresses with colons in them.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 
 use nacp_transport_tcp::{
@@ -125,11 +126,11 @@ fn what_is_no_address_is_an_error_of_usage() {
 #[tokio::test]
 async fn port_zero_can_be_listened_on_and_not_dialled() {
     let zero = Address::to_listen_on("127.0.0.1:0").unwrap();
-    assert!(matches!(
+    assert_matches!(
         connect(&zero, &Options::default()).await,
         Err(ConnectError::PortZero)
-    ));
-    assert!(matches!(resolve(&zero).await, Err(ConnectError::PortZero)));
+    );
+    assert_matches!(resolve(&zero).await, Err(ConnectError::PortZero));
     let listener = listen("127.0.0.1:0", &Options::default()).await;
     assert_ne!(listener.local_addr().port(), 0);
 }

@@ -1,5 +1,6 @@
 //! Dialling and listening.
 
+use std::assert_matches;
 use std::io;
 #[cfg(target_os = "linux")]
 use std::time::Duration;
@@ -79,7 +80,7 @@ async fn next_address_of_a_host_is_tried_when_one_refuses() {
         if !addrs.contains(&listener.local_addr()) {
             // This machine's `localhost` has only the other family.
             let error = soon(connect(&address, &options)).await.unwrap_err();
-            assert!(matches!(error, ConnectError::Unreachable { attempts } if attempts.len() == 1));
+            assert_matches!(error, ConnectError::Unreachable { attempts } if attempts.len() == 1);
             continue;
         }
         let (dialled, _accepted) =

@@ -1,5 +1,6 @@
 //! Timeouts, on a paused clock.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use nacp_proto::{Account, FrameHeader, MsgId, ReassemblyLimits};
@@ -25,7 +26,7 @@ async fn write_without_progress_for_30_s_is_a_fault() {
     end.send(&encoded(1, 5000));
     let fault = end.writer.await.unwrap().unwrap_err();
     assert_eq!(start.elapsed(), 30 * SECOND);
-    assert!(matches!(fault, Fault::WriteStalled { limit } if limit == 30 * SECOND));
+    assert_matches!(fault, Fault::WriteStalled { limit } if limit == 30 * SECOND);
     assert_eq!(fault.reason(), "write-stalled");
     let refused = end
         .sender

@@ -1,6 +1,7 @@
 //! A caller and a worker with one slot, connected in memory, for measuring what a queued job costs.
 #![expect(clippy::disallowed_methods, reason = "real time is what is measured")]
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Config, Effect, Endpoint, Outcome, Placement, RunId, Submission};
@@ -188,10 +189,7 @@ impl Side {
                 Some(Effect::Write(_)) => endpoint.handle_written(now, Ok(())),
                 Some(Effect::Start(start)) => self.run = Some(start.run),
                 Some(Effect::Finished { call, outcome }) => {
-                    assert!(
-                        matches!(&outcome, Outcome::Response { outcome, .. } if outcome.is_ok()),
-                        "{outcome:?}"
-                    );
+                    assert_matches!(&outcome, Outcome::Response { outcome, .. } if outcome.is_ok());
                     self.succeeded += 1;
                     endpoint.release(now, call);
                 }

@@ -1,6 +1,7 @@
 //! Format 5: the jobs `moved`, `failed`, `aborted` and `succeeded` are archived, and `retried` was. `programs/write_archive.rs`
 //! defines the contents.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -50,7 +51,7 @@ async fn outcomes_are_found_by_key(apps: &Apps) -> Result<()> {
     let failure = apps.join("render", "failed").await.unwrap_err();
     assert_eq!(failure.remote_error().unwrap(), "out of film");
     let abort = apps.join("render", "aborted").await;
-    assert!(matches!(abort, Err(RequestError::Aborted(_))), "{abort:?}");
+    assert_matches!(abort, Err(RequestError::Aborted(_)));
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! `credentials.md`: what `revise_policy` does while the session store is down, and what becomes of a revoked user's jobs.
 
+use std::assert_matches;
 use std::future::ready;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -180,10 +181,7 @@ async fn aborting_by_user_keeps_all_queued_jobs_from_starting(route: Route) {
     abort_jobs_of(&queue.site.server, "user:ann").await;
     assert_eq!(queue.run().await, [1, 4]);
     for outcome in queue.outcomes().await {
-        assert!(
-            matches!(outcome, Err(RequestError::Aborted(_))),
-            "{outcome:?}"
-        );
+        assert_matches!(outcome, Err(RequestError::Aborted(_)));
     }
     queue.site.assert_bystanders_are_served().await;
 }

@@ -1,5 +1,6 @@
 //! The rules for keyed jobs across the two implementations (specification, sections 15.2, 15.3 and 15.5).
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::future::{IntoFuture as _, pending};
 use std::time::Duration;
@@ -62,10 +63,7 @@ async fn an_abort_from_rust_survives_a_worker_restart() -> Outcome {
     within("the abort", job.abort()).await?;
     pair.restart().await;
     let outcome = within("the outcome", job.response::<()>()).await;
-    assert!(
-        matches!(outcome, Err(RequestError::Aborted(_))),
-        "{outcome:?}"
-    );
+    assert_matches!(outcome, Err(RequestError::Aborted(_)));
     assert_eq!(pair.call::<Value>("noted", ()).await?, json!([]));
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Checks a history against the invariants. Messages start with the invariant's number.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{Event, Id, Kind, Run, SLOTS, Step, Verdict};
@@ -268,10 +269,8 @@ fn the_oracle_rejects_bad_histories() {
             .map(|step| Event::Job(Id(id), step))
             .collect();
         let violations = Oracle::check(&events).violations;
-        assert!(
-            matches!(&violations[..], [only] if only.starts_with(invariant)),
-            "{invariant} {violations:?}"
-        );
+        assert_matches!(&violations[..], [only] if only.starts_with(invariant),
+            "{invariant} {violations:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Credentials from a function (specification, 4.1.9).
 
+use std::assert_matches;
 use std::future::{Ready, pending, ready};
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -99,7 +100,7 @@ async fn termination_does_not_wait_for_the_function() {
 async fn it_is_not_sent_unencrypted() {
     let agent = Site::default().agent().await;
     let connected = agent.connect("server@public").auth_with(tokens()).await;
-    assert!(matches!(connected, Err(ConnectError::Exposed)));
+    assert_matches!(connected, Err(ConnectError::Exposed));
 }
 
 #[tokio::test(start_paused = true)]

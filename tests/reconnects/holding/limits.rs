@@ -1,5 +1,6 @@
 //! How long and how much is held, and what ends the wait.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use nacp::AppId;
@@ -135,7 +136,7 @@ async fn a_request_that_is_refused_to_the_end_fails_with_the_refusal() {
     let (start, sent) = (Instant::now(), site.send(0..3).await);
     for result in results(sent).await {
         let error = result.unwrap_err();
-        assert!(matches!(error, RequestError::Refused(_)), "{error}");
+        assert_matches!(error, RequestError::Refused(_), "{error}");
         assert!(error.to_string().contains("is shutting down"), "{error}");
     }
     assert_eq!(start.elapsed().as_secs(), 120);

@@ -1,5 +1,7 @@
 //! Which refused jobs are sent again, by name and to any server.
 
+use std::assert_matches;
+
 use serde_json::json;
 
 use super::*;
@@ -15,7 +17,7 @@ async fn a_job_that_is_handed_back_after_its_start_is_not_sent_again() {
         ] {
             let job = client.hand_back(refusal).timeout(secs(10));
             let error = RequestError::from(job.await.unwrap_err());
-            assert!(matches!(error, RequestError::Refused(_)), "{error}");
+            assert_matches!(error, RequestError::Refused(_), "{error}");
             assert_eq!(site.starts(), [0]);
         }
     }

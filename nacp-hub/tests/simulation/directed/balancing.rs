@@ -1,5 +1,7 @@
 //! Several callers that share their workers (specification, 15.5.1 and 15.5.8 to 15.5.10).
 
+use std::assert_matches;
+
 use super::{CALLER, WORKER, cluster, dispatched};
 use crate::history::{Fact, Reply};
 use crate::scenario::{Action, CALLERS, Call, Command, Host, JOBS, Quirk, Scenario, WORKERS, Work};
@@ -198,5 +200,5 @@ fn declined_work_waits_for_a_busy_worker_and_holds_up_nothing() {
         (world.runs_of(1), start),
         (vec![(free, 200), (busy, 5102)], 202)
     );
-    assert!(matches!(world.finished(1), (5103, Reply::Failed(_))));
+    assert_matches!(world.finished(1), (5103, Reply::Failed(_)));
 }

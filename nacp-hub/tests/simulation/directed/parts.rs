@@ -1,5 +1,7 @@
 //! A part waits only for a caller that may return (specification, 15.2.8).
 
+use std::assert_matches;
+
 use super::{CALLER, WORKER, cluster, direct, isolate, with_hub};
 use crate::history::{Fact, Reply};
 use crate::scenario::{Action, Call, HUBS, Host, Scenario};
@@ -55,7 +57,7 @@ fn a_caller_that_is_offline_or_resubmits_in_time_misses_no_part() {
             scenario.at(150, CALLER, isolate(outage));
             let world = scenario.run();
             assert_eq!(world.parts(), [0, 1, 2, 3], "{owner}");
-            assert!(matches!(world.reply(0), Reply::Ok(_)), "{owner}");
+            assert_matches!(world.reply(0), Reply::Ok(_), "{owner}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Fixed cases, for what the model does not know.
 
+use std::assert_matches;
+
 use nacp_jobs::{
     BatchInfo, BulkAction, Failure, JobInfo, JobOptions, JobPage, JobQuery, JobSelection, wire,
 };
@@ -71,7 +73,7 @@ fn taking_a_tenants_name_for_an_id_opens_none_of_its_stored_jobs() {
             assert_eq!((listed.len(), network.all_jobs().len()), (0, 1));
             network.submit(kiosk, 2, "june");
             let outcomes = network.take_outcomes();
-            assert!(matches!(outcomes[..], [(2, Err(_))]), "{outcomes:?}");
+            assert_matches!(outcomes[..], [(2, Err(_))], "{outcomes:?}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! What an operator does to many jobs at once.
 
+use std::assert_matches;
+
 use nacp_hub::{HubConfigError, HubEndpoint as _};
 use nacp_jobs::{BulkAction, JobQuery, JobSelection, JobStage, wire};
 use nacp_proto::Payload;
@@ -79,7 +81,7 @@ impl World {
         }
         self.with(self.env.active_hub, |process, env| {
             let result = process.endpoint.reconfigure_hub(env.now(), config);
-            assert!(matches!(result, Ok(()) | Err(HubConfigError::NotRunning)));
+            assert_matches!(result, Ok(()) | Err(HubConfigError::NotRunning));
         });
     }
 

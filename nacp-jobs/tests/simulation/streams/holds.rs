@@ -1,5 +1,6 @@
 //! What a hold keeps through refusals and crashes (specification, 18.2 and 18.4).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -111,5 +112,5 @@ fn a_refusal_as_unavailable_needs_no_text() {
     peer.node.respond(peer.now, &first.running, refusal, None);
     peer.exchange();
     peer.wait(Duration::from_millis(100));
-    assert!(matches!(peer.events.pop(), Some(Event::Request(_))));
+    assert_matches!(peer.events.pop(), Some(Event::Request(_)));
 }

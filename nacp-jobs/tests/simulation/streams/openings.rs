@@ -1,5 +1,6 @@
 //! Requests that cannot open streams (specification, 17.1).
 
+use std::assert_matches;
 use std::task::Poll;
 
 use nacp_jobs::{Failure, Outcome, Placement, StreamFailure, StreamOwner, Submission};
@@ -57,10 +58,7 @@ fn a_peer_without_the_extension_is_reported_as_unsupported() {
         let job = Job::called(peer);
         let failure = job.finish(peer, refusal).unwrap();
         assert_eq!(failure.kind.as_deref(), Some(Failure::UNSUPPORTED));
-        assert!(matches!(
-            job.read(peer).1,
-            Poll::Ready(Err(StreamFailure::Job(_)))
-        ));
+        assert_matches!(job.read(peer).1, Poll::Ready(Err(StreamFailure::Job(_))));
         assert_eq!(last_segment(peer), None);
     }
 }

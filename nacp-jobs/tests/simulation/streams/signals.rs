@@ -1,5 +1,6 @@
 //! Confirmed signals reach a job that has moved, also if its caller stops waiting (specification, 15.3.10 and 18.2.6).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -247,10 +248,7 @@ fn an_abort_follows_the_confirmed_signals() {
         );
         peer.exchange();
         let last = moved.peer.events.last();
-        assert!(
-            matches!(last, Some(Event::Signal { signal, .. }) if *signal == Signal::Abort),
-            "{last:?}"
-        );
+        assert_matches!(last, Some(Event::Signal { signal, .. }) if *signal == Signal::Abort);
         assert_eq!(moved.received(), Vec::from_iter(0..CONFIRMED));
     }
 }
@@ -264,7 +262,7 @@ fn a_join_is_abandoned_only_after_its_confirmed_signals() {
     moved.time_out();
     moved.peer.exchange();
     let last = moved.peer.events.last();
-    assert!(matches!(last, Some(Event::Abandoned { .. })), "{last:?}");
+    assert_matches!(last, Some(Event::Abandoned { .. }));
     moved.assert_receives(0..CONFIRMED);
 }
 

@@ -1,5 +1,6 @@
 //! Order, backoff, probes and caps.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::{SECOND, drain, numbers, started};
@@ -301,10 +302,7 @@ fn the_destinations_are_limited_until_one_drains() {
     let mut world = started(Config::default());
     (0..1025).for_each(|destination| world.offer(destination, Fate::Good, 0));
     world.turn();
-    assert!(matches!(
-        world.errors[..],
-        [(1024, SendError::TooManyDestinations)]
-    ));
+    assert_matches!(world.errors[..], [(1024, SendError::TooManyDestinations)]);
     world.run(2 * SECOND);
     world.send(1024, Fate::Good, 1);
     assert_eq!(world.status().records, 1);

@@ -1,5 +1,6 @@
 //! Syncs, space and damage.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::{SECOND, drain, numbers, started};
@@ -78,7 +79,7 @@ fn with_an_interval_a_failed_sync_is_repaired_before_the_next_send() {
     world.faults(|faults| faults.failing_syncs = 2);
     world.run(SECOND);
     world.send(0, Fate::Good, 1);
-    assert!(matches!(last_error(&world), StorageError::SyncFailed(_)));
+    assert_matches!(last_error(&world), StorageError::SyncFailed(_));
     world.run(SECOND);
     world.restart(Stop::PowerCut);
     assert_eq!(deliver(&mut world), numbers(0..10));
@@ -132,7 +133,7 @@ fn a_failed_sync_fails_only_its_own_sends() {
     let mut world = waiting(Config::default(), 2);
     world.faults(|faults| faults.failing_syncs = 1);
     world.send(0, Fate::Good, 1);
-    assert!(matches!(last_error(&world), StorageError::SyncFailed(_)));
+    assert_matches!(last_error(&world), StorageError::SyncFailed(_));
     world.send(0, Fate::Good, 1);
     world.run(SECOND);
     world.restart(Stop::PowerCut);
@@ -144,7 +145,7 @@ fn a_disk_that_turns_read_only_refuses_sends_and_still_delivers() {
     let mut world = waiting(small_config(), 40);
     world.faults(|faults| faults.is_read_only = true);
     world.send(0, Fate::Good, 1);
-    assert!(matches!(last_error(&world), StorageError::ReadOnly(_)));
+    assert_matches!(last_error(&world), StorageError::ReadOnly(_));
     assert_eq!(deliver(&mut world), numbers(0..40));
 }
 
@@ -163,7 +164,7 @@ fn a_full_disk_opens_and_drains_although_every_segment_has_a_failing_record() {
         world.restart(Stop::Kill);
         world.offer(0, Fate::Good, 9000);
         world.turn();
-        assert!(matches!(last_error(&world), StorageError::DiskFull(_)));
+        assert_matches!(last_error(&world), StorageError::DiskFull(_));
         world.set_server(0, Server::Up);
         world.run(120 * SECOND);
         world.offer(0, Fate::Good, 9000);
@@ -330,7 +331,7 @@ fn a_torn_end_is_reported_once_and_later_records_are_kept() {
     world
         .notices
         .retain(|notice| !matches!(notice, Notice::Retrying(_)));
-    assert!(matches!(world.notices[..], [Notice::Torn(1)]));
+    assert_matches!(world.notices[..], [Notice::Torn(1)]);
 }
 
 #[test]
@@ -385,10 +386,7 @@ fn a_segment_that_has_been_emptied_is_reported() {
     (8..16).for_each(|number| world.oracle.damage(number));
     world.notices.clear();
     world.start();
-    assert!(matches!(
-        world.notices[..],
-        [Notice::Damaged(8), Notice::Torn(1)]
-    ));
+    assert_matches!(world.notices[..], [Notice::Damaged(8), Notice::Torn(1)]);
 }
 
 #[test]
@@ -461,7 +459,7 @@ fn a_bad_sector_in_the_slots_is_reported_and_leaves_the_records_in_the_tally() {
     world.faults(|faults| faults.bad_byte = Some(0));
     world.start();
     world.run(6 * SECOND);
-    assert!(matches!(world.notices.first(), Some(Notice::Storage(_))));
+    assert_matches!(world.notices.first(), Some(Notice::Storage(_)));
     world.faults(|faults| faults.bad_byte = None);
     world.delete_segment();
     assert_eq!(world.status().damaged, 3);

@@ -1,5 +1,6 @@
 //! An export of a store that changes, and fails, between its chunks.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -87,7 +88,7 @@ fn an_export_that_never_catches_up_fails() {
         engine.write(&changes).unwrap();
         error
     });
-    assert!(matches!(error, Some(Fault::Overtaken)), "{error:?}");
+    assert_matches!(error, Some(Fault::Overtaken));
 }
 
 #[tokio::test]
