@@ -14,7 +14,8 @@
 
 /** @typedef {{ input: keyof typeof INPUTS, count: number }} Order Asks the server to send an input so many times. */
 /** @typedef {() => Promise<number>} Step Resolves with the number of operations that it has completed. */
-/** @typedef {{ needs: keyof Client, width?: number, prepare: (client: Required<Client>) => Step | Promise<Step> }} Cell */
+/** @typedef {{ feature: string, input: unknown, operations: number }} Work The same step for `../wide`. */
+/** @typedef {{ needs: keyof Client, width?: number, work?: Work, prepare: (client: Required<Client>) => Step | Promise<Step> }} Cell */
 
 /** @param {number} length */
 const range = (length) => Array.from({ length }, (_, n) => n);
@@ -41,14 +42,31 @@ export const INPUTS = {
   "256 KiB": bytes(256 << 10),
 };
 
+/** @type {(feature: string, order: Order, operations: number) => Work | undefined} Rust has types only for comments and bytes. */
+function work(feature, { input, count }, operations) {
+  const value = INPUTS[input];
+  if (value instanceof Uint8Array) return { feature: "download", input: { size: value.length, count }, operations };
+  return input.includes("comment") ? { feature, input: { comments: [value].flat(), count }, operations } : undefined;
+}
+
 /** @type {(input: Order["input"], width: number) => Cell} */
-const call = (input, width) => ({ needs: "call", width, prepare: (client) => () => client.call("echo", INPUTS[input]).then(() => 1) });
+const call = (input, width) => ({
+  needs: "call",
+  width,
+  work: work("echo", { input, count: 0 }, 1),
+  prepare: (client) => () => client.call("echo", INPUTS[input]).then(() => 1),
+});
 
 /** @type {(order: Order, width: number) => Cell} Counts jobs. */
-const job = (order, width) => ({ needs: "job", width, prepare: (client) => () => receiveAll(client.job, order).then(() => 1) });
+const job = (order, width) => ({
+  needs: "job",
+  width,
+  work: work("report", order, 1),
+  prepare: (client) => () => receiveAll(client.job, order).then(() => 1),
+});
 
 /** @type {(order: Order) => Cell} Counts items. */
-const download = (order) => ({ needs: "download", prepare: (client) => () => receiveAll(client.download, order) });
+const download = (order) => ({ needs: "download", work: work("items", order, order.count), prepare: (client) => () => receiveAll(client.download, order) });
 
 /** @type {(order: Order) => Cell} Counts events. */
 const events = (order) => pushed("subscribe", "burst", order);
@@ -59,6 +77,7 @@ const watch = (input) => pushed("watch", "set", { input, count: 1 });
 /** @type {(size: number) => Cell} Counts files. */
 const upload = (size) => ({
   needs: "upload",
+  work: { feature: "upload", input: { size: Math.min(size, 64 << 10), count: Math.ceil(size / (64 << 10)) }, operations: 1 },
   prepare(client) {
     const file = new Blob([new Uint8Array(size)]);
     return async () => (expect(await client.upload(file), size), 1);
@@ -129,6 +148,7 @@ async function receiveAll(start, order) {
 function pushed(needs, trigger, order) {
   return {
     needs,
+    work: work(trigger, order, order.count),
     async prepare(client) {
       let onvalue = () => {};
       await client[needs](() => onvalue());

@@ -1,6 +1,6 @@
-// Compares the JavaScript package with Socket.IO and NASDK, over WebSocket on loopback. See ../README.md.
+// Compares the JavaScript package with Socket.IO, NASDK and Rust, over WebSocket on loopback. See ../README.md.
 
-import { fork } from "node:child_process";
+import { execFileSync, fork, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { parseArgs } from "node:util";
@@ -19,6 +19,7 @@ const { values: options } = parseArgs({
   options: {
     rounds: { type: "string", default: "3" },
     seconds: { type: "string", default: "1" },
+    rust: { type: "string" },
     cells: { type: "string", default: "" },
     runtimes: { type: "string", default: "node,chromium" },
     systems: { type: "string", default: process.env.NASDK ? "nacp,socketio,nasdk" : "nacp,socketio" },
@@ -31,17 +32,24 @@ await using cleanup = new AsyncDisposableStack();
 const RUNTIMES = { node: startNodeClient, chromium: startPage };
 
 const servers = await Promise.all(systems.map(startServer));
+const rust = options.rust === undefined ? undefined : await startRust(options.rust);
 const ratios = systems.slice(1).flatMap((peer) => [`rate × ${peer}`, `per CPU × ${peer}`]);
-printRow(["cell", "client", `${systems[0]}, per second`, "CPU, µs", ...ratios]);
-printRow(["---", "---", ...systems.flatMap(() => ["--:", "--:"])]);
+printRow(["cell", "client", `${systems[0]}, per second`, "CPU, µs", ...ratios, "rate × Rust"]);
+printRow(["---", "---", ...systems.flatMap(() => ["--:", "--:"]), "--:"]);
 for (const runtime of options.runtimes.split(",")) {
   const clients = await Promise.all(systems.map(RUNTIMES[runtime]));
   for (const name of Object.keys(CELLS).filter((each) => new RegExp(options.cells).test(each))) {
     // The first round warms up the compilers.
     await runRound(name, clients, 0);
     const rounds = [];
-    for (let round = 0; round < Number(options.rounds); round++) rounds.push(await runRound(name, clients, round));
-    printRow([name, runtime, ...summarize(rounds)]);
+    const timesRust = [];
+    for (let round = 0; round < Number(options.rounds); round++) {
+      const samples = await runRound(name, clients, round);
+      const { work, width = 1 } = CELLS[name];
+      rounds.push(samples);
+      if (rust && work && samples[0]) timesRust.push(samples[0].rate / rust(work, width));
+    }
+    printRow([name, runtime, ...summarize(rounds), spread(timesRust, 2)]);
   }
 }
 
@@ -106,11 +114,28 @@ async function startProcess(module) {
   return (command, argument) => (child.send([command, argument]), reply());
 }
 
+async function freePort() {
+  const { server, port } = await listen();
+  await server[Symbol.asyncDispose]();
+  return port;
+}
+
+/**
+ * Starts the server of `../wide`, and returns a function that measures a client's operations per second.
+ * @param {string} program
+ * @returns {Promise<(work: import("./cells.js").Work, width: number) => number>}
+ */
+async function startRust(program) {
+  const address = `ws://127.0.0.1:${await freePort()}`;
+  cleanup.use(spawn(program, ["nacp", address], { stdio: "inherit" }));
+  return ({ feature, input, operations }, width) =>
+    operations * Number(execFileSync(program, ["measure", address, feature, options.seconds, `${width}`], { input: JSON.stringify(input) }));
+}
+
 /** @param {string} system */
 async function startServer(system) {
   const ask = await startProcess(`${system}-server`);
-  const { server, port } = await listen();
-  await server[Symbol.asyncDispose]();
+  const port = await freePort();
   await ask("serve", port);
   return { address: `ws://127.0.0.1:${port}`, cpu: () => ask("cpu") };
 }

@@ -2,6 +2,7 @@
 
 import importlib
 import itertools
+import queue
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -65,11 +66,22 @@ def report(ctx: nacp.JobContext, order: Any) -> None:
 
 
 class Wide:
+    changes: queue.SimpleQueue[Any]
+
     def Echo(self, order: Any, _: object) -> Any:
         return order
 
     def Repeat(self, order: Any, _: object) -> Iterator[Any]:
         return itertools.repeat(order, order.count)
+
+    def Set(self, order: Any, _: object) -> Any:
+        self.changes.put(order)
+        return messages.Order()
+
+    def Watch(self, first: Any, context: Any) -> Iterator[Any]:
+        changes = self.changes = queue.SimpleQueue()
+        context.add_callback(lambda: changes.put(None))
+        return itertools.chain([first], iter(changes.get, None))
 
 
 if __name__ == "__main__":

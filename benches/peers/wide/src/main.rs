@@ -1,17 +1,20 @@
-//! The Rust side of `../python/wide.py`: a server, and a client that does the work of each cell.
+//! The Rust side of `../python/wide.py` and `../js/main.js`: a server, and a client that does the work of each cell.
 
 mod client;
 mod server;
 
+use std::iter::repeat_n;
 use std::time::Duration;
-use std::{env, fs};
+use std::{env, io};
 
 use anyhow::{Result, bail};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Author {
     name: String,
+    #[serde(alias = "isVerified")]
     is_verified: bool,
 }
 
@@ -19,9 +22,11 @@ struct Author {
 struct Comment {
     id: String,
     author: Author,
+    #[serde(alias = "postedAt")]
     posted_at: u64,
     text: String,
     tags: Vec<String>,
+    #[serde(alias = "replyTo")]
     reply_to: Option<i32>,
 }
 
@@ -32,18 +37,35 @@ struct Order {
     count: u32,
 }
 
+/// Asks for so many chunks of bytes, or sends them.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Chunks {
+    size: usize,
+    count: u32,
+}
+
+impl Chunks {
+    fn iter(self) -> impl Iterator<Item = Bytes> {
+        repeat_n(Bytes::from(vec![7; self.size]), self.count as usize)
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments = Vec::from_iter(env::args().skip(1));
     match &Vec::from_iter(arguments.iter().map(String::as_str))[..] {
         ["nacp", address] => server::nacp(address).await,
         ["http", address] => server::http(address).await,
-        ["measure", address, feature, order, seconds] => {
-            let order = serde_json::from_slice(&fs::read(order)?)?;
+        ["worker", hub] => server::worker(hub).await,
+        ["measure", address, feature, seconds, width] => {
+            let input = io::read_to_string(io::stdin())?;
             let time = Duration::try_from_secs_f64(seconds.parse()?)?;
-            println!("{}", client::rate(address, feature, &order, time).await?);
+            let rate = client::rate(address, feature, &input, time, width.parse()?).await?;
+            println!("{rate}");
             Ok(())
         }
-        _ => bail!("usage: wide nacp|http ADDRESS, or wide measure ADDRESS FEATURE FILE SECONDS"),
+        _ => bail!(
+            "usage: wide nacp|http ADDRESS, wide worker HUB, or wide measure ADDRESS FEATURE SECONDS WIDTH < INPUT"
+        ),
     }
 }
