@@ -1,5 +1,6 @@
 //! What `nacp-spool`, `nacp-cli` and the Python package need of an app. It is not covered by semantic versioning.
 
+pub use nacp_jobs::wire::KEEP_RESULTS;
 pub use nacp_jobs::{Paging, decimal};
 pub use nacp_link::{KnownUser, Login};
 use nacp_runtime::{DetachedCall, Waits};

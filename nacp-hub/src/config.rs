@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nacp_jobs::io::backoff;
 use nacp_jobs::owner::argument;
+use nacp_jobs::wire::KEEP_RESULTS;
 use thiserror::Error;
 
 use crate::rate::Rate;
@@ -72,7 +73,7 @@ impl Default for HubConfig {
             jobs: Vec::new(),
             lease: Duration::from_secs(30),
             max_losses: 5,
-            keep_results: Duration::from_secs(7 * 24 * 3600),
+            keep_results: KEEP_RESULTS,
             max_results: 1 << 20,
             max_result_bytes: 4 << 30,
             max_jobs: 1 << 20,

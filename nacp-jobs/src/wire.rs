@@ -27,7 +27,8 @@ pub use batch::{batches, pause, pause_schedule, start_schedule};
 use history::{JobQuery, JobStage};
 #[doc(hidden)]
 pub use hub::{
-    Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED, Shared, derive_id,
+    Assignment, Enqueue, Held, KEEP_RESULTS, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED,
+    Shared, derive_id,
 };
 pub use hub::{Selection, derived_key, enqueue};
 use status::JobState;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use nacp::hub::HubConfig;
+use nacp::internal::KEEP_RESULTS;
 use nacp::transport::deadline::timeout;
 use nacp::{AppId, NApp, Payload};
 use serde::{Deserialize, Serialize};
@@ -71,7 +71,7 @@ async fn hub_retention(node: &NApp, app: &AppId) -> Option<Duration> {
     }
     let queues = node.queues(app).await.ok()?;
     let reported = queues.iter().find_map(|queue| queue.keep_results_ms);
-    Some(reported.map_or_else(|| HubConfig::default().keep_results, Duration::from_millis))
+    Some(reported.map_or(KEEP_RESULTS, Duration::from_millis))
 }
 
 pub(super) fn timestamp(time: SystemTime) -> String {

@@ -15,6 +15,9 @@ pub const SUPERSEDED: &str = "superseded";
 /// The delay before a hub or a worker repeats a message to the other.
 pub const RESEND_DELAY: Duration = Duration::from_millis(200);
 
+/// For how long a hub keeps outcomes by default. A client assumes it of a hub that does not say.
+pub const KEEP_RESULTS: Duration = Duration::from_hours(7 * 24);
+
 /// The first item of the payload of `NApp.attempt`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Assignment {

@@ -181,9 +181,9 @@ impl State {
         let (notices, wakes) = (&mut self.observers.notices, &mut out.wakes);
         match effect {
             Effect::Write(changes) => store::spawn_write(driver, changes),
-            #[cfg(feature = "hub")]
             Effect::HubWrite(_) | Effect::HubRead(_) | Effect::HubRewound => {
-                super::hub::route(driver, effect)
+                #[cfg(feature = "hub")]
+                super::hub::route(driver, effect);
             }
             Effect::Starting(caller) => self.start_order.reserve(now, &caller),
             Effect::Start(start) => {

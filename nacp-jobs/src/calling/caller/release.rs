@@ -154,7 +154,6 @@ impl Caller {
 
     /// Returns whether a worker has yet to accept or refuse a keyed job that has been released.
     pub(super) fn has_unconfirmed(&self, io: &Io) -> bool {
-        // The newest calls are the last to be confirmed.
         self.calls.values().any(|call| {
             let is_foreign = || io.is_online(call.worker()) && !io.is_native(call.worker());
             matches!(call.state, State::Unassigned | State::Held | State::Sent)
