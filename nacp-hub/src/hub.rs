@@ -1,6 +1,6 @@
 //! A hub: owns jobs in a store, and runs them as attempts on stateless workers (specification, section 16).
 //!
-//! Memory changes at once and the store follows. Whatever another app may rely on waits for the commit as a [`Commit`]. A
+//! Memory changes at once and the store follows. Whatever another app may rely on waits for the commit as an [`AfterCommit`]. A
 //! write is repeated until it succeeds, so nothing is ever rolled back, and it does not matter whether a failed one took effect.
 //!
 //! Each field of [`Hub`] is a part that owns its state and does not name the hub. What spans several parts is a method of the hub:
@@ -18,7 +18,7 @@ use crate::callers::Callers;
 use crate::catalog::Job;
 use crate::deferred::Lane;
 use crate::ledger::Ledger;
-use crate::pending::{Commit, Read};
+use crate::pending::{AfterCommit, Read};
 use crate::placement::Placement;
 use crate::schedules::Schedules;
 use crate::storage::format::{self, Meta};
@@ -174,40 +174,42 @@ impl Hub {
             .min()
     }
 
-    pub(crate) fn complete_commit(&mut self, io: &mut Io, commit: Commit) {
+    pub(crate) fn complete_commit(&mut self, io: &mut Io, commit: AfterCommit) {
         match commit {
-            Commit::Accept(id) => {
+            AfterCommit::Accept(id) => {
                 self.ledger.confirm_accept(id);
                 self.callers.publish(&self.ledger, id);
             }
-            Commit::Abort(id) => {
+            AfterCommit::Abort(id) => {
                 self.ledger.confirm_abort(id);
                 self.callers.publish(&self.ledger, id);
             }
-            Commit::Rejoin(id, batch) => self.ledger.handle_rejoined(id, batch),
-            Commit::Forget(vacancy) => self.ledger.forget_batch(&vacancy),
-            Commit::Start(mark) => {
+            AfterCommit::Rejoin(id, batch) => self.ledger.handle_rejoined(id, batch),
+            AfterCommit::Forget(vacancy) => self.ledger.forget_batch(&vacancy),
+            AfterCommit::Start(mark) => {
                 if self.placement.handle_start_committed(mark) {
                     self.ledger.note_start(io);
                 }
             }
-            Commit::Paced(limiter, at) => {
+            AfterCommit::Paced(limiter, at) => {
                 self.placement
                     .confirm_pace(&limiter, at, self.ledger.now(io))
             }
-            Commit::Overdue(..) if self.ledger.is_closed() => {}
-            Commit::Overdue(id, number) => self.time_out(io, id, number),
-            Commit::Finish(id, verdict, answer) => {
+            AfterCommit::Overdue(..) if self.ledger.is_closed() => {}
+            AfterCommit::Overdue(id, number) => self.time_out(io, id, number),
+            AfterCommit::Finish(id, verdict, answer) => {
                 self.handle_finish_committed(io, id, verdict, &answer)
             }
-            Commit::Respond(operator, answer) => operator.respond(io, answer),
-            Commit::Checkpoint(id, report, since) => {
+            AfterCommit::Respond(operator, answer) => operator.respond(io, answer),
+            AfterCommit::Checkpoint(id, report, since) => {
                 self.confirm_checkpoint(io, id, &report, since)
             }
-            Commit::Control(id, control) => {
+            AfterCommit::Control(id, control) => {
                 self.callers.await_control(io, &self.ledger, id, control)
             }
-            Commit::Release(worker, key, running) => self.placement.release(worker, key, running),
+            AfterCommit::Release(worker, key, running) => {
+                self.placement.release(worker, key, running)
+            }
         }
     }
 

@@ -33,7 +33,7 @@ use crate::config::HubConfig;
 use crate::deferred::Deferred;
 use crate::job::record::Record;
 use crate::job::state::State;
-use crate::pending::{Commit, Read};
+use crate::pending::{AfterCommit, Read};
 use crate::recurrence::HubSchedule;
 use crate::retention::Retention;
 use crate::storage::Store;
@@ -46,7 +46,7 @@ pub(crate) struct Ledger {
     config: HubConfig,
     clock: Clock,
     catalog: Catalog,
-    store: Store<Commit, Read>,
+    store: Store<AfterCommit, Read>,
     deferred: Deferred,
     retention: Retention,
     evictions: Evictions,
@@ -78,7 +78,7 @@ impl Ledger {
         &self.catalog
     }
 
-    pub(crate) const fn store(&self) -> &Store<Commit, Read> {
+    pub(crate) const fn store(&self) -> &Store<AfterCommit, Read> {
         &self.store
     }
 
@@ -205,7 +205,9 @@ impl Ledger {
             return operator.respond(io, refusal);
         }
         match self.check_store() {
-            Ok(()) => self.store.after_commit(Commit::Respond(operator, refusal)),
+            Ok(()) => self
+                .store
+                .after_commit(AfterCommit::Respond(operator, refusal)),
             Err(unavailable) => operator.respond(io, unavailable),
         }
     }

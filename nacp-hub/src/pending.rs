@@ -17,7 +17,7 @@ use crate::scheduler::Limiter;
 
 /// What follows a commit.
 #[derive(Debug)]
-pub(crate) enum Commit {
+pub(crate) enum AfterCommit {
     Accept(JobId),
     Abort(JobId),
     /// An existing job has joined a batch that may have lost its key.
@@ -39,7 +39,7 @@ pub(crate) enum Commit {
     Release(AppId, Text, Option<Text>),
 }
 
-impl Commit {
+impl AfterCommit {
     /// Returns whether these accept jobs, and otherwise only respond, as to `NApp.enqueue`.
     pub(crate) fn only_accept(commits: &[Self]) -> bool {
         let mut others = commits.iter().filter(|it| !matches!(it, Self::Respond(..)));

@@ -1,7 +1,7 @@
 //! Moves jobs from state to state: after a request, a commit, a timer or a worker's response.
 
 mod dependencies;
-mod diagnosis;
+mod ending;
 mod leases;
 mod lifecycle;
 mod lingering;

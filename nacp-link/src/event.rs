@@ -152,7 +152,7 @@ pub enum Settlement {
     /// A request or a signal has ended as the inner settlement says, and has provably not started. Only after
     /// [`Calling::report_evidence`](crate::internal::Calling::report_evidence).
     #[doc(hidden)]
-    Unstarted(Evidence, Box<Self>),
+    WithEvidence(Evidence, Box<Self>),
 }
 
 /// What proves that a request has not started and never will, so that it may be sent again to any app (specification, 4.9).
@@ -173,7 +173,7 @@ impl Settlement {
     pub const fn undelivered(&self) -> Option<Undelivered> {
         match self {
             Self::Undelivered(reason) | Self::Unanswered(reason) => Some(*reason),
-            Self::Unstarted(_, settlement) => settlement.undelivered(),
+            Self::WithEvidence(_, settlement) => settlement.undelivered(),
             Self::Delivered | Self::Answered(_) | Self::Connected(_) | Self::DialFailed(_) => None,
         }
     }
@@ -182,7 +182,7 @@ impl Settlement {
     #[doc(hidden)]
     #[inline]
     pub fn take_evidence(&mut self) -> Evidence {
-        let Self::Unstarted(evidence, settlement) = self else {
+        let Self::WithEvidence(evidence, settlement) = self else {
             return Evidence::None;
         };
         let evidence = *evidence;

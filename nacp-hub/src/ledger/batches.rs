@@ -12,7 +12,7 @@ use nacp_proto::{Payload, Text};
 use super::{Inherited, Ledger};
 use crate::catalog::{BatchEvent, Departure, Empty, Group, Vacancy, groups_of};
 use crate::job::record::{Field, Record};
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 /// The most batches that one job is in, and the most while other jobs depend on them.
 const MAX_BATCHES: usize = 16;
@@ -97,7 +97,8 @@ impl Ledger {
             self.catalog
                 .batches_mut()
                 .set_joining(id, batch.into(), true);
-            self.store.after_commit(Commit::Rejoin(id, batch.into()));
+            self.store
+                .after_commit(AfterCommit::Rejoin(id, batch.into()));
         }
     }
 

@@ -19,7 +19,7 @@ use crate::job::blame::{Allowance, Cause, Next, Tally};
 use crate::job::plan::Plan;
 use crate::job::record::{Error, Field, Record, error_id, error_text};
 use crate::job::state::State;
-use crate::pending::{Commit, Read};
+use crate::pending::{AfterCommit, Read};
 use crate::storage::Store;
 use crate::storage::keys::Location;
 
@@ -30,7 +30,7 @@ const LARGE: [Field; 3] = [Field::Argument, Field::Checkpoint, Field::Result];
 pub(crate) struct Edit<'a> {
     id: JobId,
     record: &'a mut Record,
-    store: &'a mut Store<Commit, Read>,
+    store: &'a mut Store<AfterCommit, Read>,
 }
 
 impl Edit<'_> {
@@ -108,7 +108,7 @@ impl Ledger {
         self.store
             .set(id, &mut record, Field::Headers, headers.map(wire::encode));
         self.store.save(id);
-        self.store.after_commit(Commit::Accept(id));
+        self.store.after_commit(AfterCommit::Accept(id));
         let mut job = Job::new(record);
         job.is_accepted = false;
         self.catalog.index_key(&keyed.key, id);

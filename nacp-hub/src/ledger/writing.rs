@@ -7,13 +7,13 @@ use nacp_proto::Text;
 
 use super::Ledger;
 use crate::deferred::{Lane, Task};
-use crate::pending::{Commit, Read};
+use crate::pending::{AfterCommit, Read};
 use crate::scheduler::Limiter;
 use crate::schedules::Cursor;
 
 impl Ledger {
     /// Waits for all changes so far.
-    pub(crate) fn after_commit(&mut self, commit: Commit) {
+    pub(crate) fn after_commit(&mut self, commit: AfterCommit) {
         self.store.after_commit(commit);
     }
 
@@ -51,7 +51,8 @@ impl Ledger {
         if self.store.can_write() {
             self.prepare_write(io);
         }
-        let only_accepts = |commits: &[Commit]| !self.is_closed && Commit::only_accept(commits);
+        let only_accepts =
+            |commits: &[AfterCommit]| !self.is_closed && AfterCommit::only_accept(commits);
         self.store
             .flush(io, self.catalog.unfinished_jobs(), only_accepts);
     }
@@ -87,7 +88,11 @@ impl Ledger {
         self.store.handle_checked(result);
     }
 
-    pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) -> Vec<Commit> {
+    pub(crate) fn handle_written(
+        &mut self,
+        io: &mut Io,
+        result: Result<(), &str>,
+    ) -> Vec<AfterCommit> {
         self.store.handle_written(io, result)
     }
 
@@ -102,8 +107,8 @@ impl Ledger {
         }
         let (commits, mut reads) = self.store.abandon();
         let commits = commits.into_iter().filter_map(|commit| {
-            if let Commit::Respond(operator, _)
-            | Commit::Control(_, PendingControl { operator, .. }) = commit
+            if let AfterCommit::Respond(operator, _)
+            | AfterCommit::Control(_, PendingControl { operator, .. }) = commit
             {
                 Some(operator)
             } else {

@@ -12,7 +12,7 @@ use crate::clock::millis;
 use crate::job::record::Record;
 use crate::job::reservation::Candidate;
 use crate::ledger::Ledger;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 use crate::scheduler::{Claim, Evidence, MAX_WAIT};
 
 impl Placement {
@@ -43,7 +43,7 @@ impl Placement {
         worker: AppId,
         number: u32,
         mark: Mark,
-    ) -> Option<Commit> {
+    ) -> Option<AfterCommit> {
         let record = ledger.record(id)?;
         let (name, bytes) = (&record.name, record.input_bytes());
         let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
@@ -56,7 +56,8 @@ impl Placement {
         };
         let now = ledger.now(io);
         let is_paced = self.scheduler.pace_start(name, &queue.1, now);
-        let paced = is_paced.then(|| Commit::Paced(Box::new((name.clone(), queue.1.clone())), now));
+        let paced =
+            is_paced.then(|| AfterCommit::Paced(Box::new((name.clone(), queue.1.clone())), now));
         let attempt = Attempt::new(worker, number, key, channel, claim);
         self.insert_attempt(io, ledger, id, queue, attempt);
         paced

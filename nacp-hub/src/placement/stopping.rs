@@ -11,7 +11,7 @@ use crate::attempts::{Attempt, Channel, Kind};
 use crate::job::blame::Cause;
 use crate::job::state::State;
 use crate::ledger::Ledger;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 impl Placement {
     pub(crate) fn set_due(&mut self, id: JobId, due: Option<u64>) {
@@ -89,7 +89,7 @@ impl Placement {
     }
 
     /// Resynchronizes the worker of an attempt that is given up. Returns what must follow the commit if it cannot list its attempts.
-    pub(crate) fn disown(&mut self, io: &mut Io, id: JobId, name: &Text) -> Option<Commit> {
+    pub(crate) fn disown(&mut self, io: &mut Io, id: JobId, name: &Text) -> Option<AfterCommit> {
         let (attempt, worker) = self.attempts.with_worker(id)?;
         let app = &attempt.worker;
         worker.resync(io, app);
@@ -104,7 +104,7 @@ impl Placement {
                 .node
                 .signal(io.now, app, &request.0, &Signal::Abort, None);
         }
-        let release = Commit::Release(app.clone(), attempt.key.clone(), Some(name.clone()));
+        let release = AfterCommit::Release(app.clone(), attempt.key.clone(), Some(name.clone()));
         Some(release)
     }
 

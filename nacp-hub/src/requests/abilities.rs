@@ -19,7 +19,7 @@ use crate::catalog::{Job, Unread};
 use crate::deferred::Unserved;
 use crate::hub::Hub;
 use crate::job::record::Field;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 /// A call of one of the hub's abilities.
 #[derive(Clone, Copy)]
@@ -56,7 +56,8 @@ impl Hub {
             Err(Unserved::Refused(refusal)) => self.ledger.refuse(io, operator, refusal),
             Ok(Reply::Committed(payload)) => {
                 let answer = Answer::ok(payload);
-                self.ledger.after_commit(Commit::Respond(operator, answer));
+                self.ledger
+                    .after_commit(AfterCommit::Respond(operator, answer));
             }
             Ok(Reply::Results(query)) => self.read_results(io, app, &query, operator)?,
             Ok(Reply::Now(payload)) => operator.respond(io, Answer::ok(payload)),
@@ -66,7 +67,8 @@ impl Hub {
                     ..self.describe_job(io, app, id, job)
                 });
                 let answer = Answer::ok(encode(&record));
-                self.ledger.after_commit(Commit::Respond(operator, answer));
+                self.ledger
+                    .after_commit(AfterCommit::Respond(operator, answer));
             }
             Ok(Reply::Log(id, offset)) => self.read_log(id, operator, offset),
         }

@@ -12,7 +12,7 @@ use nacp_proto::{AppId, Payload, Signal};
 use crate::hub::Hub;
 use crate::job::blame::Cause;
 use crate::job::state::State;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 /// An operator's signal to a job.
 #[derive(Clone, Copy)]
@@ -92,7 +92,7 @@ impl Hub {
             record.is_aborted = true;
             record.operators.get_or_insert_default().aborted_by = Some(from.clone());
         }
-        self.ledger.after_commit(Commit::Abort(id));
+        self.ledger.after_commit(AfterCommit::Abort(id));
         self.discard_oversized(io, id);
         if !state.has_attempt() {
             return self.finish_aborted(io, id);
@@ -119,10 +119,10 @@ impl Hub {
         }
         let commit = match signal {
             Signal::Pause | Signal::Abort => {
-                Commit::Control(id, PendingControl::new(operator, control))
+                AfterCommit::Control(id, PendingControl::new(operator, control))
             }
             Signal::Resume | Signal::Normal(_) => {
-                Commit::Respond(operator, Answer::ok(Payload::null()))
+                AfterCommit::Respond(operator, Answer::ok(Payload::null()))
             }
         };
         self.deliver_signal(io, id, app, signal);

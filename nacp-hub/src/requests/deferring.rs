@@ -4,9 +4,8 @@ use nacp_jobs::failure;
 use nacp_jobs::io::Io;
 use nacp_jobs::owner::access;
 use nacp_jobs::owner::argument;
-use nacp_jobs::owner::controls::Operator;
 use nacp_jobs::owner::keyed::Keyed;
-use nacp_jobs::wire::{self, Enqueue, Locate};
+use nacp_jobs::wire::{self, Enqueue};
 use nacp_link::{Requested, RunningId, Undelivered};
 use nacp_proto::AppId;
 
@@ -22,38 +21,6 @@ use crate::ledger::Ledger;
 const MAX_PREFETCHED: usize = 8192;
 
 impl Hub {
-    /// Handles an event request. Returns `false`, without responding, if it is not for one of the hub's names.
-    pub(crate) fn handle_job_request(&mut self, io: &mut Io, request: &Requested) -> bool {
-        if !Keyed::name_of(request).is_some_and(|name| self.ledger.catalog().has_name(&name)) {
-            return false;
-        }
-        if !self.ledger.is_closed() {
-            let task = || Task::Job(Box::new(request.clone()));
-            let serve = |hub: &mut Self, io: &mut Io| hub.serve_job_request(io, request);
-            self.serve_or_defer(io, &request.from, serve, task);
-        }
-        true
-    }
-
-    pub(crate) fn handle_call(&mut self, io: &mut Io, call: AbilityCall<'_>, operator: Operator) {
-        let serve = |hub: &mut Self, io: &mut Io| hub.serve_call(io, call, operator.clone());
-        self.serve_or_defer(io, call.app, serve, || Task::Ability {
-            app: call.app.clone(),
-            name: call.ability.into(),
-            argument: call.argument.0.clone(),
-            headers: call.argument.1.cloned(),
-            operator: operator.clone(),
-        });
-    }
-
-    /// Responds to `NApp.locate`.
-    pub(crate) fn handle_locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
-        let (app, running) = (&request.from, &request.running);
-        let task = || Task::Locate(app.clone(), locate.clone(), running.clone());
-        let serve = |hub: &mut Self, io: &mut Io| hub.serve_locate(io, app, &locate, running);
-        self.serve_or_defer(io, app, serve, task);
-    }
-
     pub(crate) fn defer_control(&mut self, io: &mut Io, command: Command<'_>) {
         let serve = |hub: &mut Self, io: &mut Io| {
             hub.run_control(io, command);
@@ -70,7 +37,7 @@ impl Hub {
     }
 
     /// Serves an app's request, or defers its `task` if it needs a read or follows one that does.
-    fn serve_or_defer(
+    pub(super) fn serve_or_defer(
         &mut self,
         io: &mut Io,
         app: &AppId,

@@ -16,7 +16,7 @@ use crate::clock::STALL;
 use crate::hub::Hub;
 use crate::job::record::Field;
 use crate::job::state::State;
-use crate::pending::{Commit, LogReader, Read};
+use crate::pending::{AfterCommit, LogReader, Read};
 
 impl Hub {
     pub(crate) fn serve_report(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
@@ -32,7 +32,8 @@ impl Hub {
             id.and_then(|id| Some((id, self.placement.attempt(id)?, self.ledger.record(id)?)))
         else {
             let refusal = Answer::not_ok(wire::SUPERSEDED, Payload::empty());
-            self.ledger.after_commit(Commit::Respond(operator, refusal));
+            self.ledger
+                .after_commit(AfterCommit::Respond(operator, refusal));
             return Ok(());
         };
         let has_text = !report.log.is_empty() || report.draft.is_some() || report.redrawn.is_some();
@@ -54,10 +55,12 @@ impl Hub {
         let fits = self.ledger.config().check_size("checkpoint", size);
         let checkpoint = checkpoint.filter(|_| fits.is_ok());
         let commit = match (&checkpoint, fits) {
-            (Some(_), _) => Commit::Checkpoint(id, request.running.clone(), self.ledger.now(io)),
-            (None, Ok(())) => Commit::Respond(operator, accepted()),
+            (Some(_), _) => {
+                AfterCommit::Checkpoint(id, request.running.clone(), self.ledger.now(io))
+            }
+            (None, Ok(())) => AfterCommit::Respond(operator, accepted()),
             (None, Err(error)) => {
-                Commit::Respond(operator, Failure::new(error).answer("limit-reached"))
+                AfterCommit::Respond(operator, Failure::new(error).answer("limit-reached"))
             }
         };
         if report.sequence > record.reports

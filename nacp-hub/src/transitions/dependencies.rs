@@ -10,15 +10,15 @@ use nacp_proto::Payload;
 use crate::catalog::{BatchEnding, BatchEvent};
 use crate::hub::Hub;
 use crate::job::state::State;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 impl Hub {
     pub(crate) fn handle_batch_event(&mut self, io: &mut Io, event: BatchEvent) {
         match event {
             BatchEvent::Ended(id, ending) => self.end_batch_wait(io, id, ending),
-            BatchEvent::Vacant(vacancy) => {
-                self.ledger.after_commit(Commit::Forget(Box::new(vacancy)))
-            }
+            BatchEvent::Vacant(vacancy) => self
+                .ledger
+                .after_commit(AfterCommit::Forget(Box::new(vacancy))),
         }
     }
 

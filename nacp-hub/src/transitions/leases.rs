@@ -7,10 +7,10 @@ use nacp_jobs::wire::Held;
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::AppId;
 
-use super::diagnosis::NOT_STARTED;
+use super::ending::NOT_STARTED;
 use crate::hub::Hub;
 use crate::job::state::State;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 use crate::placement::Listing;
 
 impl Hub {
@@ -79,17 +79,6 @@ impl Hub {
         }
     }
 
-    /// Sends a worker what waits for it.
-    pub(crate) fn serve_worker(&mut self, io: &mut Io, app: &AppId) {
-        while let Some((id, is_plain)) = self.placement.poll_ready(app) {
-            if let Err(refused) = self.send_attempt(io, id, is_plain) {
-                self.placement.put_back(io, app, id, &refused);
-                break;
-            }
-        }
-        self.placement.update_worker(io, &self.ledger, app);
-    }
-
     pub(crate) fn handle_lease_settled(
         &mut self,
         io: &mut Io,
@@ -126,7 +115,7 @@ impl Hub {
         let (keys, jobs) = self.placement.reconcile(io, &self.ledger, app, held);
         for key in keys {
             self.ledger
-                .after_commit(Commit::Release(app.clone(), key, None));
+                .after_commit(AfterCommit::Release(app.clone(), key, None));
         }
         jobs
     }

@@ -16,7 +16,7 @@ use crate::job::blame::{self, Cause, Next};
 use crate::job::record::error_text;
 use crate::job::state::{Input, State};
 use crate::ledger::DEADLINE_BATCH;
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 impl Hub {
     /// Applies an input. Returns whether it has had an effect.
@@ -101,7 +101,7 @@ impl Hub {
             }
         }
         self.ledger
-            .after_commit(Commit::Release(attempt.worker, attempt.key, None));
+            .after_commit(AfterCommit::Release(attempt.worker, attempt.key, None));
     }
 
     /// Stores the outcome of a job that has no attempt.
@@ -111,7 +111,7 @@ impl Hub {
         }
         self.apply(io, id, Input::Finish(verdict));
         self.ledger
-            .after_commit(Commit::Finish(id, verdict, answer));
+            .after_commit(AfterCommit::Finish(id, verdict, answer));
         self.placement.drop_signals(id);
     }
 
@@ -161,7 +161,7 @@ impl Hub {
             return;
         }
         self.requeue(io, id, None);
-        self.ledger.after_commit(Commit::Accept(id));
+        self.ledger.after_commit(AfterCommit::Accept(id));
     }
 
     pub(crate) fn handle_deadlines(&mut self, io: &mut Io) {

@@ -9,7 +9,7 @@ use nacp_proto::{AppId, Payload, Text};
 use crate::attempts::Mark;
 use crate::hub::Hub;
 use crate::job::reservation::Reservation;
-use crate::pending::{Commit, Read};
+use crate::pending::{AfterCommit, Read};
 use crate::placement::SMALL_INPUTS;
 
 impl Hub {
@@ -50,7 +50,7 @@ impl Hub {
             mark,
             moves,
         });
-        self.ledger.after_commit(Commit::Start(mark));
+        self.ledger.after_commit(AfterCommit::Start(mark));
     }
 
     pub(crate) fn handle_reserved_inputs(

@@ -11,11 +11,22 @@ use crate::hub::Hub;
 use crate::job::blame::Cause;
 use crate::job::record::Field;
 use crate::job::state::Input;
-use crate::pending::{Commit, Read};
+use crate::pending::{AfterCommit, Read};
 use crate::placement::Sent;
 use crate::storage::format;
 
 impl Hub {
+    /// Sends a worker what waits for it.
+    pub(crate) fn serve_worker(&mut self, io: &mut Io, app: &AppId) {
+        while let Some((id, is_plain)) = self.placement.poll_ready(app) {
+            if let Err(refused) = self.send_attempt(io, id, is_plain) {
+                self.placement.put_back(io, app, id, &refused);
+                break;
+            }
+        }
+        self.placement.update_worker(io, &self.ledger, app);
+    }
+
     /// Gives queued jobs to the free slots.
     pub(crate) fn fill_slots(&mut self, io: &mut Io, name: &Text) {
         while let Some((id, worker, has_had_turn)) =
@@ -55,7 +66,7 @@ impl Hub {
             .placement
             .begin_attempt(io, &self.ledger, id, worker, number, mark);
         self.apply(io, id, Input::Assign);
-        self.ledger.after_commit(Commit::Start(mark));
+        self.ledger.after_commit(AfterCommit::Start(mark));
         paced
             .into_iter()
             .for_each(|it| self.ledger.after_commit(it));
@@ -96,12 +107,7 @@ impl Hub {
     }
 
     /// Sends an attempt's request and signals, as far as they are due. After an error it must be called again.
-    pub(super) fn send_attempt(
-        &mut self,
-        io: &mut Io,
-        id: JobId,
-        is_plain: bool,
-    ) -> Result<(), Refused> {
+    fn send_attempt(&mut self, io: &mut Io, id: JobId, is_plain: bool) -> Result<(), Refused> {
         let sent = match self.placement.send_request(io, &self.ledger, id, is_plain) {
             Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
                 self.fail_undelivered(io, id, reason);

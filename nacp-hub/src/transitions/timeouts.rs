@@ -11,7 +11,7 @@ use crate::clock::millis;
 use crate::hub::Hub;
 use crate::job::blame::Cause;
 use crate::job::state::{Input, State};
-use crate::pending::Commit;
+use crate::pending::AfterCommit;
 
 impl Hub {
     /// Gives a running attempt its whole time again.
@@ -98,7 +98,7 @@ impl Hub {
             match self.ledger.state(id) {
                 // Its checkpoints may be waiting for the store, and are committed first.
                 Some(State::Overdue) if self.ledger.store().error().is_none() => {
-                    self.ledger.after_commit(Commit::Overdue(id, number))
+                    self.ledger.after_commit(AfterCommit::Overdue(id, number))
                 }
                 Some(State::Stopping) if due.is_some_and(|due| due <= self.ledger.now(io)) => {
                     tracing::warn!(worker = %app, "an attempt that timed out has not stopped within `stop_timeout`");

@@ -19,7 +19,7 @@ impl Out {
         evidence: Evidence,
     ) {
         if evidence != Evidence::None && self.reports_evidence {
-            settlement = Settlement::Unstarted(evidence, Box::new(settlement));
+            settlement = Settlement::WithEvidence(evidence, Box::new(settlement));
         }
         self.settle(token, settlement);
     }

@@ -18,7 +18,7 @@ pub struct Calling<'a> {
 }
 
 impl Calling<'_> {
-    /// Enables [`Settlement::Unstarted`](crate::Settlement::Unstarted).
+    /// Enables [`Settlement::WithEvidence`](crate::Settlement::WithEvidence).
     pub const fn report_evidence(self) {
         self.node.out.reports_evidence = true;
     }

@@ -1,4 +1,4 @@
-//! Finds out why an attempt has ended (specification, 16.3).
+//! Handles the end of an attempt, and finds out why it has ended (specification, 16.3).
 
 use nacp_jobs::failure::{self, Failure, FailureClass};
 use nacp_jobs::ids::JobId;
