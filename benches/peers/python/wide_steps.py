@@ -157,7 +157,12 @@ def lines_of(words: Iterable[object]) -> Iterator[Iterable[bytes]]:
 
 def pushed(trigger: Step, values: Iterable[object], count: int = 1) -> Step:
     """Returns a step that makes a call, and waits for the values that the server then sends."""
-    return lambda: (trigger(), expect(itertools.islice(values, count), count))
+
+    def step() -> None:
+        trigger()
+        expect(itertools.islice(values, count), count)
+
+    return step
 
 
 def expect(values: Iterable[object], expected: int) -> None:
