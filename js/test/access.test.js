@@ -72,6 +72,25 @@ test("20.1.3: the id of a dialled app is refused to a principal and a stranger, 
   }
 });
 
+test("20.1.3: a stranger has a dialled id only from a refusal as in use until the next attempt ends otherwise", async (t) => {
+  for (const [refusals, verdict] of [[["appId-in-use"], undefined], [["appId-in-use", "limit-reached"], "appId-in-use"]]) {
+    const app = made(WireApp, "worker", { admit: "everybody" });
+    t.after(() => app.links.forEach((link) => link.drop("terminated")));
+    const connecting = app.connect("hub@hub");
+    for (const whyNotOk of refusals) {
+      const wire = await app.dials();
+      wire.answer(await wire.hearsType("register"), {}, { isOk: false, whyNotOk });
+    }
+    // Two apps that dial each other retry in step, so each register arrives during the other's attempt.
+    const retry = await app.dials();
+    await retry.hearsType("register");
+    const crossing = new Wire("hub", "worker");
+    assert.equal(await crossing.register(app, native("1")), verdict);
+    if (verdict) await retry.admit(native("2"));
+    assert.equal((await connecting).channel, verdict ? retry : crossing);
+  }
+});
+
 test("20.1.2: another user of an app id gets a new link, and nothing that was meant for the previous one", async (t) => {
   const { app, connect } = scenario(t, { admit: (_, principal) => ({ principal, isIdVerified: true }) });
   const ann = await connect(native("1", { auth: "ann" }));

@@ -49,7 +49,8 @@ const IMPATIENT_WAIT = 1000;
  * @property {Sleeper} sleeper Closed once the app is no longer wanted.
  * @property {number} wait The most milliseconds before the next redial.
  * @property {boolean} [isUrgent] Whether the credentials have changed since the last dial.
- * @property {boolean} [isTurnedAway] Whether the app has answered the last register with `appId-in-use`.
+ * @property {boolean} [isTurnedAway] Whether the last attempt has ended with `appId-in-use`. That holds during the next one, or two apps
+ *   that retry in step would refuse each other until they give up.
  * @property {Failures} [failures]
  * @property {{ denials: Denials }} [forever]
  * @property {boolean} [isGateway] Unknown until the app has been online.
@@ -296,7 +297,7 @@ export class Dialler {
   update(link) {
     const wish = this.#wishes.get(link.app);
     if (wish && link.isDirect) {
-      Object.assign(wish, { failures: undefined, isGateway: link.isGateway });
+      Object.assign(wish, { failures: undefined, isGateway: link.isGateway, isTurnedAway: false });
       wish.sleeper.wake();
       if (wish.forever) this.#napp.router.reviewHeld();
     }
@@ -504,7 +505,7 @@ export class Dialler {
    */
   async #register(wish, { address, addresses, auth, headers }, share, isStale) {
     const { link, sleeper } = wish;
-    wish.isUrgent = wish.isTurnedAway = false;
+    wish.isUrgent = false;
     this.#checkWanted(sleeper);
     if (link.isDirect) return false;
     const { id, app, channel: kept } = link;
@@ -519,8 +520,7 @@ export class Dialler {
       const { maxDeclBytes } = this.#napp.limits;
       const { peer, refusal } = parsePeer(answer.payload ?? {}, maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal === "limit-reached" ? declarationError(app, maxDeclBytes) : refusal && refusalError(refusal));
-      wish.isTurnedAway = error?.reason === "appId-in-use";
-      if (wish.isTurnedAway) link.handleInUse();
+      if (error?.reason === "appId-in-use") link.handleInUse();
       if (!error && kept && link.channel === kept) link.lose("replaced");
       const dropIfOther = () => link.dropIfOtherUser(peer?.user, { isRegistered: true }) || this.#napp.identifyDialled?.(link, addresses);
       if (!error && !isObsolete() && dropIfOther()) {
@@ -537,6 +537,7 @@ export class Dialler {
       throw error ?? new RequestError("session-lost");
     } catch (error) {
       if (link.isDirect && !sleeper.isClosed) return false;
+      wish.isTurnedAway = error instanceof RequestError && error.reason === "appId-in-use";
       throw error;
     }
   }
