@@ -158,7 +158,7 @@ impl DynHandler<Driver> for SkipAbandoned {
         argument: Payload,
     ) -> BoxFuture<'static, Answer> {
         if run.is_abandoned() {
-            return Box::pin(std::future::ready(skipped()));
+            return Box::pin(std::future::ready(skipped(run)));
         }
         Arc::clone(&self.0).start(driver, run, argument)
     }
@@ -173,8 +173,12 @@ impl DynHandler<Driver> for SkipAbandoned {
 }
 
 /// A refusal would make a dispatcher try another worker.
-fn skipped() -> Answer {
+fn skipped(run: &Run) -> Answer {
     tracing::debug!("skipping a request whose caller has given up");
+    // This response can reach the caller before its own timer has fired.
+    if run.has_expired() {
+        return Failure::deadline_exceeded();
+    }
     Failure::new("the caller gave up before the handler started").failed()
 }
 

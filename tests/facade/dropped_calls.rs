@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use nacp::connection::MemoryTransport;
-use nacp::{AbilityContext, Builder, HandlerError, NApp};
+use nacp::middleware::Incoming;
+use nacp::proto::{Body, RequestKind, RequestOptions};
+use nacp::{AbilityContext, Builder, HandlerError, Handlers, NApp, Payload};
+use nacp_jobs::Failure;
+use nacp_test_support::wire::Wire;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::isolation::passed_in_own_process;
@@ -85,6 +89,53 @@ async fn a_call_that_is_dropped_before_its_handler_starts_is_skipped() {
     assert_eq!(call.now_or_never(), None);
     pair.caller.health("server").await.unwrap();
     assert_eq!(pair.polls.recv().now_or_never(), None);
+}
+
+/// A caller reports that kind as its own timeout, so its error does not depend on which side's timer is first.
+#[tokio::test(start_paused = true)]
+async fn a_request_that_is_skipped_after_its_limit_fails_with_deadline_exceeded() -> Outcome {
+    let queue = async |request: Incoming| {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        request.proceed().await
+    };
+    let shed = async |request: Incoming| Err(request.skipped().await);
+    let handlers = || {
+        let never = async |(): ()| std::future::pending::<Result<(), HandlerError>>().await;
+        Handlers::default()
+            .ability("ability", never)
+            .job("job", never)
+    };
+    for (handlers, limit_ms) in [
+        (handlers(), 0),
+        (handlers().wrap(queue), 20),
+        (handlers().wrap(shed), 20),
+    ] {
+        let net = Net::Wire(Wire::default());
+        let server = net.server("server").handlers(handlers).start().await?;
+        let mut caller = net.hand("caller", &server).await;
+        caller.register().await?;
+        for (kind, name) in [
+            (RequestKind::Ability, "ability"),
+            (RequestKind::Event, "job"),
+        ] {
+            let id = caller.tell(Body::Request {
+                kind,
+                target: Some(name.into()),
+                payload: Payload::new(&())?,
+                options: Some(Box::new(RequestOptions {
+                    limit_ms: Some(limit_ms),
+                    ..RequestOptions::default()
+                })),
+            });
+            let failure = Failure::read(&caller.answer_to(&id).await.payload);
+            assert_eq!(
+                failure.kind.as_deref(),
+                Some("deadline-exceeded"),
+                "{name} {limit_ms}"
+            );
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]

@@ -275,7 +275,12 @@ impl Run {
             let input = input.lock();
             input.is_abandoned || input.interrupted.is_some_and(is_final)
         });
-        is_dropped || self.deadline.is_some_and(|deadline| deadline <= now())
+        is_dropped || self.has_expired()
+    }
+
+    /// Returns whether the caller's deadline has passed.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= now())
     }
 
     /// Returns whether the job has been paused or interrupted.

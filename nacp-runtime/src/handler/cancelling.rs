@@ -55,7 +55,7 @@ impl Handler for Cancelling {
             // What follows an early response was never waited for. A job with streams cannot send one.
             if invocation.run.has_responded() && !self.has_streams {
                 handling.await
-            } else if invocation.has_expired() {
+            } else if invocation.run.has_expired() {
                 Failure::deadline_exceeded()
             } else {
                 Failure::new("the handler was cancelled").failed()

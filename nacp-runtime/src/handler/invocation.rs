@@ -166,11 +166,7 @@ impl Invocation {
 
     /// Returns whether [`abandoned`](Self::abandoned) would complete at once.
     pub(crate) fn is_abandoned(&self) -> bool {
-        self.has_expired() || self.is_unwanted(&self.run.input.lock())
-    }
-
-    pub(crate) fn has_expired(&self) -> bool {
-        self.deadline().is_some_and(|deadline| deadline <= now())
+        self.run.has_expired() || self.is_unwanted(&self.run.input.lock())
     }
 
     fn is_unwanted(&self, input: &Input) -> bool {

@@ -106,7 +106,7 @@ impl Incoming {
         if !run.is_abandoned() || run.gate.is_entered() {
             return std::future::pending().await;
         }
-        HandlerError::of(skipped())
+        HandlerError::of(skipped(run))
     }
 
     /// Returns the caller's app id.
@@ -229,7 +229,7 @@ impl Chain {
     async fn handle(&self, invocation: Invocation, argument: Payload) -> Answer {
         // Middleware may have queued the request.
         if invocation.run.is_abandoned() {
-            return skipped();
+            return skipped(&invocation.run);
         }
         let run = Arc::clone(&invocation.run);
         if run.has_responded() || !run.gate.enter() {

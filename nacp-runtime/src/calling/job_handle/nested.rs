@@ -170,7 +170,7 @@ fn abandoned(parent: Invocation) -> BoxFuture<'static, Undelivered> {
 }
 
 fn reason(parent: &Invocation) -> Undelivered {
-    if parent.has_expired() {
+    if parent.run.has_expired() {
         Undelivered::Timeout
     } else {
         Undelivered::Discarded
