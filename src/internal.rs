@@ -1,7 +1,10 @@
 //! What `nacp-spool`, `nacp-cli` and the Python package need of an app. It is not covered by semantic versioning.
 
+pub use nacp_jobs::Paging;
+// The CLI always has this feature, which builds `serde_json` anyway.
+#[cfg(feature = "schema")]
+pub use nacp_jobs::json;
 pub use nacp_jobs::wire::KEEP_RESULTS;
-pub use nacp_jobs::{Paging, decimal};
 pub use nacp_link::{KnownUser, Login};
 use nacp_runtime::{DetachedCall, Waits};
 

@@ -4,8 +4,6 @@
 mod batch;
 mod calling;
 mod config;
-#[doc(hidden)]
-pub mod decimal;
 mod decision;
 mod directory;
 mod effect;
@@ -22,6 +20,9 @@ pub mod ids;
 #[doc(hidden)]
 #[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees them")]
 pub mod io;
+#[cfg(feature = "json")]
+#[doc(hidden)]
+pub mod json;
 #[doc(hidden)]
 pub mod membership;
 #[doc(hidden)]

@@ -59,6 +59,14 @@ impl<'a> Cursor<'a> {
         Some(whole.into())
     }
 
+    /// Reads a text of definite length. Returns `None` for any other item.
+    pub(super) fn text(&self) -> Option<&'a str> {
+        let Header::Text(length) = self.header()? else {
+            return None;
+        };
+        str::from_utf8(self.take(length?)?).ok()
+    }
+
     fn take(&self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.get().split_at_checked(length)?;
         self.0.set(rest);

@@ -1,28 +1,23 @@
-//! JSON as CBOR.
-//!
-//! Each container is split into the texts of its elements, so a number is still seen as it was written. The `arbitrary_precision`
-//! and `preserve_order` features of `serde_json` are not an option: they change every `serde_json::Value` in the build.
-//!
-//! HTTP's reader makes a single pass instead, which cannot look ahead to tell a form such as `$bytes` from an ordinary object.
+//! JSON as a payload, with the forms that stand for what JSON lacks.
 
-use std::collections::BTreeSet;
-use std::fmt;
-
-use ciborium_ll::{Encoder, Header, simple};
-use nacp::internal::decimal;
+use ciborium_ll::{Encoder, Header};
+use nacp::internal::json::{self, Bounds, JsonError, MAX_DEPTH};
 use nacp::proto::{Draft, Payload, PayloadError};
-use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
-use serde_json::Deserializer;
-use serde_json::value::RawValue;
 use thiserror::Error;
 
 use super::bigint;
+use super::cursor::Cursor;
 use super::syntax::SyntaxError;
 
 type Result<T = ()> = std::result::Result<T, ValueError>;
 
-/// The limit of a payload, which also bounds the recursion here.
-const MAX_DEPTH: usize = 126;
+const WELL_FORMED: &str = "the conversion writes one whole item";
+
+const BOUNDS: Bounds = Bounds {
+    // A `$map` takes three levels of JSON for one of the payload.
+    depth: 3 * (MAX_DEPTH + 1),
+    wide_integer: bigint::from_decimal,
+};
 
 /// Why a text is no payload.
 #[derive(Debug, Error)]
@@ -52,9 +47,18 @@ impl ValueError {
     }
 }
 
-impl From<serde_json::Error> for ValueError {
-    fn from(error: serde_json::Error) -> Self {
-        Self::NotJson(SyntaxError::of_part(&error))
+impl From<JsonError> for ValueError {
+    fn from(error: JsonError) -> Self {
+        match error {
+            JsonError::Syntax(error) => Self::NotJson(SyntaxError::new(&error)),
+            JsonError::TooDeep => Self::TooDeep,
+            JsonError::TooWide => bad_integer(),
+            JsonError::Rounded { text, float } => Self::Rounded { text, float },
+            JsonError::Repeated(name) => Self::Repeated(name),
+            JsonError::Meaningless(_) | JsonError::Output(_) => {
+                Self::NotJson(SyntaxError::somewhere(error.to_string()))
+            }
+        }
     }
 }
 
@@ -63,16 +67,13 @@ pub fn payload(json: &str) -> Result<Payload> {
     if json.trim().is_empty() {
         return Ok(Payload::empty());
     }
-    Ok(Payload::from_cbor(from_json(json)?)?)
+    let (mut plain, mut writer) = (Vec::new(), Writer::default());
+    json::to_cbor(json, BOUNDS, &mut plain)?;
+    writer.value(&Cursor::new(&plain))?;
+    Ok(Payload::from_cbor(writer.cbor)?)
 }
 
-fn from_json(json: &str) -> Result<Vec<u8>> {
-    let mut writer = Writer::default();
-    let invalid = |error| ValueError::NotJson(SyntaxError::new(&error));
-    writer.value(serde_json::from_str(json).map_err(invalid)?)?;
-    Ok(writer.cbor)
-}
-
+/// Copies converted JSON. It resolves the forms, and writes lengths and integers as a Rust caller would.
 #[derive(Default)]
 struct Writer {
     cbor: Vec<u8>,
@@ -80,21 +81,28 @@ struct Writer {
 }
 
 impl Writer {
-    fn value(&mut self, json: &RawValue) -> Result {
+    fn value(&mut self, item: &Cursor<'_>) -> Result {
         if self.depth > MAX_DEPTH {
             return Err(ValueError::TooDeep);
         }
         self.depth += 1;
-        let text = json.get();
-        match text.as_bytes() {
-            [b'n', ..] => self.header(Header::Simple(simple::NULL)),
-            [b't', ..] => self.header(Header::Simple(simple::TRUE)),
-            [b'f', ..] => self.header(Header::Simple(simple::FALSE)),
-            [b'"', ..] => self.text(&serde_json::from_str::<String>(text)?),
-            [b'[', ..] => self.container(text, Header::Array, Self::value)?,
-            [b'{', ..] => self.object(&Deserializer::from_str(text).deserialize_map(Entries)?)?,
-            _ if decimal::is_integer(text) => self.integer(text)?,
-            _ => self.float(text)?,
+        match item.header().expect(WELL_FORMED) {
+            Header::Array(_) => self.container(item, Header::Array, Self::value)?,
+            Header::Map(_) => self.object(item)?,
+            Header::Positive(integer) => self.integer(integer.into())?,
+            Header::Negative(inverse) => self.integer(!i128::from(inverse))?,
+            header @ (Header::Text(length) | Header::Bytes(length)) => {
+                self.header(header);
+                let content = item.string(length).expect(WELL_FORMED);
+                self.cbor.extend_from_slice(&content);
+            }
+            // Only a wide integer has a tag yet. Its bytes are no further level of the JSON.
+            header @ Header::Tag(_) => {
+                self.header(header);
+                self.depth -= 1;
+                return self.value(item);
+            }
+            header @ (Header::Float(_) | Header::Simple(_) | Header::Break) => self.header(header),
         }
         self.depth -= 1;
         Ok(())
@@ -106,48 +114,38 @@ impl Writer {
             .expect("a vector accepts every write");
     }
 
-    fn text(&mut self, text: &str) {
-        self.header(Header::Text(Some(text.len())));
-        self.cbor.extend_from_slice(text.as_bytes());
-    }
-
     fn bytes(&mut self, bytes: &[u8]) {
         self.header(Header::Bytes(Some(bytes.len())));
         self.cbor.extend_from_slice(bytes);
     }
 
-    fn float(&mut self, text: &str) -> Result {
-        let float = serde_json::from_str(text)?;
-        if !decimal::carries(float, text) {
-            let text = format!("{text:.64}");
-            return Err(ValueError::Rounded { text, float });
-        }
-        self.header(Header::Float(float));
+    fn integer(&mut self, integer: i128) -> Result {
+        self.cbor.extend_from_slice(Draft::new(&integer)?.as_cbor());
         Ok(())
     }
 
-    fn integer(&mut self, digits: &str) -> Result {
-        if let Ok(integer) = digits.parse::<i128>() {
-            self.cbor.extend_from_slice(Draft::new(&integer)?.as_cbor());
-            return Ok(());
+    fn decimal_integer(&mut self, digits: &str) -> Result {
+        if let Ok(integer) = digits.parse() {
+            return self.integer(integer);
         }
-        let (tag, bytes) = bigint::from_decimal(digits)
-            .ok_or_else(|| bad_form("$bigint", "a decimal integer of up to 4096 bits"))?;
+        let (tag, bytes) = bigint::from_decimal(digits).ok_or_else(bad_integer)?;
         self.header(Header::Tag(tag));
         self.bytes(&bytes);
         Ok(())
     }
 
-    /// Writes the elements of a JSON array, and then moves the header with their number in front of them.
+    /// Writes the elements up to a break, and then moves the header with their number in front of them.
     fn container(
         &mut self,
-        array: &str,
+        elements: &Cursor<'_>,
         header: fn(Option<usize>) -> Header,
-        element: fn(&mut Self, &RawValue) -> Result,
+        element: fn(&mut Self, &Cursor<'_>) -> Result,
     ) -> Result {
-        let start = self.cbor.len();
-        let each = EachElement(|json: &RawValue| element(self, json));
-        let count = Deserializer::from_str(array).deserialize_seq(each)??;
+        let (start, mut count) = (self.cbor.len(), 0);
+        while elements.has_next(&mut None) {
+            element(self, elements)?;
+            count += 1;
+        }
         let end = self.cbor.len();
         self.header(header(Some(count)));
         let length = self.cbor.len() - end;
@@ -155,99 +153,76 @@ impl Writer {
         Ok(())
     }
 
-    fn object(&mut self, entries: &[(String, &RawValue)]) -> Result {
-        let mut names = BTreeSet::new();
-        if let Some((name, _)) = entries.iter().find(|(name, _)| !names.insert(name)) {
-            return Err(ValueError::Repeated(format!("{name:.64}")));
+    fn object(&mut self, entries: &Cursor<'_>) -> Result {
+        let ahead = entries.clone();
+        match fields_of_form(&ahead).and_then(|fields| self.form(&fields)) {
+            Some(written) => {
+                entries.advance_to(&ahead);
+                written
+            }
+            None => self.container(entries, Header::Map, |writer, entry| {
+                writer.value(entry)?;
+                writer.value(entry)
+            }),
         }
-        if let Some(written) = self.form(entries) {
-            return written;
-        }
-        self.header(Header::Map(Some(entries.len())));
-        entries.iter().try_for_each(|(key, value)| {
-            self.text(key);
-            self.value(value)
-        })
     }
 
     /// Writes one of the objects that stand for what JSON lacks. Returns `None` for any other object.
-    fn form(&mut self, entries: &[(String, &RawValue)]) -> Option<Result> {
-        match entries {
-            [(key, json)] => {
-                let text = || serde_json::from_str::<String>(json.get()).ok();
-                Some(match key.as_str() {
-                    "$bytes" => hex::decode(text()?)
-                        .map(|bytes| self.bytes(&bytes))
-                        .map_err(|_| bad_form("$bytes", "hexadecimal digits")),
-                    "$float" => text()?
-                        .parse()
-                        .map(|float| self.header(Header::Float(float)))
-                        .map_err(|_| bad_form("$float", "a number, `NaN`, `inf` or `-inf`")),
-                    "$bigint" => self.integer(&text()?),
-                    "$map" if json.get().starts_with('[') => {
-                        self.container(json.get(), Header::Map, Self::pair)
-                    }
-                    _ => return None,
-                })
+    fn form(&mut self, fields: &[(&str, Cursor<'_>)]) -> Option<Result> {
+        Some(match fields {
+            [("$bytes", digits)] => hex::decode(digits.text()?)
+                .map(|bytes| self.bytes(&bytes))
+                .map_err(|_| bad_form("$bytes", "hexadecimal digits")),
+            [("$float", float)] => (float.text()?.parse())
+                .map(|float| self.header(Header::Float(float)))
+                .map_err(|_| bad_form("$float", "a number, `NaN`, `inf` or `-inf`")),
+            [("$bigint", digits)] => self.decimal_integer(digits.text()?),
+            [("$map", pairs)] if pairs.header() == Some(Header::Array(None)) => {
+                self.container(pairs, Header::Map, Self::pair)
             }
-            [_, _] => {
-                let field = |name| entries.iter().find(|(key, _)| key == name);
-                let (tag, value) = (field("$tag")?.1.get().parse().ok()?, field("value")?.1);
+            [("$tag", tag), ("value", value)] | [("value", value), ("$tag", tag)] => {
+                let Header::Positive(tag) = tag.header()? else {
+                    return None;
+                };
                 self.header(Header::Tag(tag));
-                Some(self.value(value))
+                self.value(value)
             }
-            _ => None,
-        }
+            _ => return None,
+        })
     }
 
-    fn pair(&mut self, json: &RawValue) -> Result {
-        let (key, value) = serde_json::from_str(json.get())
-            .map_err(|_| bad_form("$map", "pairs of a key and a value"))?;
-        self.value(key)?;
-        self.value(value)
+    fn pair(&mut self, pair: &Cursor<'_>) -> Result {
+        let no_pair = || bad_form("$map", "pairs of a key and a value");
+        if pair.header() != Some(Header::Array(None)) {
+            return Err(no_pair());
+        }
+        let mut count = 0;
+        while pair.has_next(&mut None) {
+            self.value(pair)?;
+            count += 1;
+        }
+        (count == 2).ok_or_else(no_pair)
     }
+}
+
+/// Reads an object to its end, unless its fields show that it is no form. Returns their names, and a cursor at each value.
+fn fields_of_form<'a>(entries: &Cursor<'a>) -> Option<Vec<(&'a str, Cursor<'a>)>> {
+    let mut fields = Vec::new();
+    while entries.has_next(&mut None) {
+        let name = entries.text()?;
+        if fields.len() == 2 || !(name.starts_with('$') || name == "value") {
+            return None;
+        }
+        fields.push((name, entries.clone()));
+        entries.survey(&mut Vec::new(), &mut |_, _| {})?;
+    }
+    Some(fields)
 }
 
 const fn bad_form(key: &'static str, expected: &'static str) -> ValueError {
     ValueError::BadForm { key, expected }
 }
 
-/// Calls a function with each element of an array. Yields their number, or the function's first error.
-struct EachElement<F>(F);
-
-impl<'de, F: FnMut(&RawValue) -> Result> Visitor<'de> for EachElement<F> {
-    type Value = Result<usize>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an array")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(
-        mut self,
-        mut array: A,
-    ) -> std::result::Result<Self::Value, A::Error> {
-        let mut count = Ok(0);
-        while let Some(json) = array.next_element()? {
-            count = count.and_then(|count| self.0(json).map(|()| count + 1));
-        }
-        Ok(count)
-    }
-}
-
-/// Yields the entries of an object, in their order.
-struct Entries;
-
-impl<'de> Visitor<'de> for Entries {
-    type Value = Vec<(String, &'de RawValue)>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(
-        self,
-        mut object: A,
-    ) -> std::result::Result<Self::Value, A::Error> {
-        std::iter::from_fn(|| object.next_entry().transpose()).collect()
-    }
+const fn bad_integer() -> ValueError {
+    bad_form("$bigint", "a decimal integer of up to 4096 bits")
 }

@@ -20,22 +20,19 @@ enum Position {
 impl SyntaxError {
     /// Describes an error from parsing the whole text.
     pub(super) fn new(error: &serde_json::Error) -> Self {
-        Self {
-            position: Position::LineAndColumn(error.line(), error.column()),
-            ..Self::of_part(error)
-        }
-    }
-
-    /// Describes an error from parsing a part of the text, whose position would mislead.
-    pub(super) fn of_part(error: &serde_json::Error) -> Self {
         let message = error.to_string();
         let problem = message
             .rsplit_once(" at line ")
             .map_or(&*message, |(problem, _)| problem);
         Self {
             problem: problem.to_owned(),
-            position: Position::Unknown,
+            position: Position::LineAndColumn(error.line(), error.column()),
         }
+    }
+
+    pub(super) const fn somewhere(problem: String) -> Self {
+        let position = Position::Unknown;
+        Self { problem, position }
     }
 
     /// Refers the position to a line in which the text begins after `offset` bytes. The caller names the line of the

@@ -1,4 +1,4 @@
-//! Decides what a JSON number stands for, over HTTP and in the CLI (specification, 21.2.2).
+//! Decides what a JSON number stands for.
 
 /// A normal float keeps so many digits of any decimal.
 const SAFE_DIGITS: usize = f64::DIGITS as usize;
@@ -7,14 +7,14 @@ const SAFE_DIGITS: usize = f64::DIGITS as usize;
 const MAX_DIGITS: usize = 767;
 
 /// Returns whether the JSON number `text` is an integer, which stays exact. Only a float can keep the sign of `-0`.
-pub fn is_integer(text: &str) -> bool {
+pub(super) fn is_integer(text: &str) -> bool {
     text != "-0" && !text.contains(['.', 'e', 'E'])
 }
 
 /// Returns whether `float`, the nearest to the JSON number `text`, is less than one unit of its last nonzero digit away from it.
 ///
 /// That holds for `0.1` and for a float that was printed with any precision, but not for `1e-400` or `9007199254740993.0`.
-pub fn carries(float: f64, text: &str) -> bool {
+pub(super) fn carries(float: f64, text: &str) -> bool {
     if text.len() <= SAFE_DIGITS && float.is_normal() {
         return true;
     }
