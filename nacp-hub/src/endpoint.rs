@@ -59,7 +59,7 @@ impl HubEndpoint for Endpoint {
         schedules: Vec<HubSchedule>,
     ) -> Result<(), ScheduleError> {
         schedules.iter().for_each(HubSchedule::log_warnings);
-        match self.hub_mut::<Hub>(Some(now)) {
+        match self.hub_at::<Hub>(now) {
             Some((hub, io)) => hub.set_schedules(io, schedules),
             None => HubConfig::default().check_schedules(&schedules),
         }
@@ -67,7 +67,7 @@ impl HubEndpoint for Endpoint {
 
     fn reconfigure_hub(&mut self, now: Instant, config: HubConfig) -> Result<(), HubConfigError> {
         let duplicate = config.jobs.iter().find(|job| self.has_handler(&job.name));
-        let (hub, io) = (self.hub_mut::<Hub>(Some(now))).ok_or(HubConfigError::NotRunning)?;
+        let (hub, io) = self.hub_at::<Hub>(now).ok_or(HubConfigError::NotRunning)?;
         if let Some(job) = duplicate {
             return Err(HubConfigError::DuplicateName(job.name.clone()));
         }
@@ -78,19 +78,19 @@ impl HubEndpoint for Endpoint {
     }
 
     fn handle_hub_written(&mut self, now: Instant, result: Result<(), &str>) {
-        if let Some((hub, io)) = self.hub_mut::<Hub>(Some(now)) {
+        if let Some((hub, io)) = self.hub_at::<Hub>(now) {
             hub.handle_written(io, result);
         }
     }
 
     fn handle_hub_read(&mut self, now: Instant, result: Result<Vec<Option<Vec<u8>>>, String>) {
-        if let Some((hub, io)) = self.hub_mut::<Hub>(Some(now)) {
+        if let Some((hub, io)) = self.hub_at::<Hub>(now) {
             hub.handle_read(io, result);
         }
     }
 
     fn handle_hub_checked(&mut self, result: Result<(), &str>) {
-        if let Some((hub, _)) = self.hub_mut::<Hub>(None) {
+        if let Some(hub) = self.hub_mut::<Hub>() {
             hub.ledger.handle_checked(result);
         }
     }

@@ -119,7 +119,7 @@ impl HubInputs for Hub {
         clippy::wildcard_enum_match_arm,
         reason = "the hub needs no other events"
     )]
-    fn intercept(&mut self, io: &mut Io, event: &Event) -> bool {
+    fn takes(&mut self, io: &mut Io, event: &Event) -> bool {
         match event {
             Event::Request(request) if request.kind == RequestKind::Event => {
                 return self.handle_job_request(io, request);

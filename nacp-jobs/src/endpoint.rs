@@ -7,6 +7,7 @@ mod holding;
 mod http;
 mod hub;
 mod lazy;
+mod requests;
 mod reserved;
 mod routing;
 mod shutdown;

@@ -14,7 +14,7 @@ use crate::owner::controls::Operator;
 use crate::wire::status::JobInfo;
 use crate::wire::{Control, Locate};
 
-/// `nacp-hub` implements this, and reaches its hub again through [`Endpoint::hub_mut`](crate::Endpoint::hub_mut).
+/// `nacp-hub` implements this, and reaches its hub again through [`Endpoint::hub_at`](crate::Endpoint::hub_at).
 pub trait HubInputs: Any + Debug + Send + Sync {
     fn owns(&self, name: &str) -> bool;
 
@@ -64,7 +64,7 @@ pub trait HubInputs: Any + Debug + Send + Sync {
     fn handle_report(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer>;
 
     /// Handles an event of the node. Returns whether it concerns only the hub.
-    fn intercept(&mut self, io: &mut Io, event: &Event) -> bool;
+    fn takes(&mut self, io: &mut Io, event: &Event) -> bool;
 
     fn handle_settled(
         &mut self,

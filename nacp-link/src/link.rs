@@ -21,7 +21,6 @@ mod calls;
 mod context;
 mod delivery;
 mod drain;
-mod flush;
 mod inbound;
 mod leaving;
 mod lifecycle;
@@ -34,8 +33,8 @@ mod send;
 mod serve;
 mod session;
 mod state;
+mod unregister_deadline;
 
-pub(crate) use flush::Flush;
 pub(crate) use liveness::{Deferral, HEARTBEAT, KEEPALIVE, LastHeartbeat, RoundTrip};
 pub(crate) use memory::cost_of_handler;
 pub(crate) use outbound::{Submission, Unread};
@@ -44,6 +43,7 @@ pub use segments::SegmentLimits;
 pub(crate) use send::{signal_body, subscribe_body};
 pub(crate) use session::{CurrentMessages, Stamp};
 pub(crate) use state::{RelayLimits, Route};
+pub(crate) use unregister_deadline::Flush;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

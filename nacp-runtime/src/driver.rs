@@ -24,7 +24,7 @@ mod redial;
 pub(crate) mod responses;
 mod shutdown;
 pub(crate) mod store;
-mod timer;
+mod tasks;
 pub(crate) mod waits;
 
 use std::any::Any;
@@ -191,10 +191,10 @@ impl Driver {
             ended: CancellationToken::new(),
             released: CancellationToken::new(),
         });
-        driver.spawn(timer::run(Arc::clone(&driver)));
-        driver.spawn(timer::flush(Arc::clone(&driver)));
+        driver.spawn(tasks::fire_timers(Arc::clone(&driver)));
+        driver.spawn(tasks::flush(Arc::clone(&driver)));
         if let Some(watchdog) = driver.scheduler.watchdog().cloned() {
-            driver.spawn(timer::cover_blocked_worker(Arc::clone(&driver), watchdog));
+            driver.spawn(tasks::cover_blocked_worker(Arc::clone(&driver), watchdog));
         }
         driver.spawn_tracked(emit::publish_notices(Arc::clone(&driver), pending_notices));
         let guard = RuntimeGuard(Arc::clone(&driver));
@@ -277,10 +277,10 @@ impl Driver {
             }
             Flush::Soon | Flush::AfterGathering(_) => Deferred::new(is_task()),
             Flush::Now => Deferred::new(false),
-            Flush::Later => return timer::postpone(self, state, now),
-            Flush::Into(deferred) => return state.drain(now, self, deferred),
+            Flush::Later => return tasks::postpone(self, state, now),
+            Flush::Into(deferred) => return state.route_effects(now, self, deferred),
         };
-        state.drain(now, self, &mut deferred);
+        state.route_effects(now, self, &mut deferred);
         drop(state);
         self.unlocked(deferred);
     }

@@ -108,15 +108,10 @@ impl Builder {
 
     async fn start_node(self) -> Result<NApp, StartError> {
         cooperate().await;
-        let (mut decl, hub_jobs) = (self.handlers.decl(), self.hub_jobs());
+        let (mut decl, hub_jobs) = (self.handlers.decl(), self.checked_hub_jobs()?);
         decl.events.extend_from_slice(&hub_jobs);
         let handlers = self.handlers.checked(&hub_jobs)?;
         let config = self.config?;
-        #[cfg(feature = "hub")]
-        self.options
-            .hub
-            .as_ref()
-            .map_or(Ok(()), nacp_runtime::Hub::check)?;
         // A generated id may differ at each start, so a hub's store belongs to the prefix.
         #[cfg(feature = "hub")]
         let owner = config.app_id().clone();
@@ -161,12 +156,13 @@ impl Builder {
         Ok(napp)
     }
 
-    fn hub_jobs(&self) -> Vec<Entry> {
+    fn checked_hub_jobs(&self) -> Result<Vec<Entry>, StartError> {
         #[cfg(feature = "hub")]
         if let Some(hub) = &self.options.hub {
-            return hub.entries().collect();
+            hub.check()?;
+            return Ok(hub.entries().collect());
         }
-        Vec::new()
+        Ok(Vec::new())
     }
 }
 

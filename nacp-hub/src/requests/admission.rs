@@ -39,7 +39,10 @@ impl Hub {
         if self.ledger.is_closed() {
             return Ok(());
         }
-        let refusal = match (self.attach_caller(io, request), request.target.as_deref()) {
+        let refusal = match (
+            self.admit_and_attach(io, request),
+            request.target.as_deref(),
+        ) {
             (Ok(()), _) => return Ok(()),
             (Err(Unserved::Unread(unread)), _) => return Err(unread),
             (Err(Unserved::Refused(refusal)), Some(wire::SUBMIT)) => failure::understood(refusal),
@@ -50,7 +53,7 @@ impl Hub {
         Ok(())
     }
 
-    fn attach_caller(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unserved> {
+    fn admit_and_attach(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unserved> {
         let (from, options) = (&request.from, request.options.as_deref());
         let has_key = options.is_some_and(|options| options.key.is_some());
         let keyed = Keyed::parse_at_hub(io, request, key_of(request))?;

@@ -31,10 +31,16 @@ impl Endpoint {
         (self.hub.as_deref()? as &dyn Any).downcast_ref()
     }
 
-    /// Returns the hub, for an input. Without `now`, that must have no effects.
+    /// Returns the hub, for an input that has no effects.
     #[doc(hidden)]
-    pub fn hub_mut<H: HubInputs>(&mut self, now: Option<Instant>) -> Option<(&mut H, &mut Io)> {
-        now.into_iter().for_each(|now| self.touch(now));
+    pub fn hub_mut<H: HubInputs>(&mut self) -> Option<&mut H> {
+        (self.hub.as_deref_mut()? as &mut dyn Any).downcast_mut()
+    }
+
+    /// Returns the hub and the queue of its effects, for an input at `now`.
+    #[doc(hidden)]
+    pub fn hub_at<H: HubInputs>(&mut self, now: Instant) -> Option<(&mut H, &mut Io)> {
+        self.touch(now);
         let hub = (self.hub.as_deref_mut()? as &mut dyn Any).downcast_mut()?;
         Some((hub, &mut self.io))
     }

@@ -80,7 +80,7 @@ impl Endpoint {
     fn holder_takes(&mut self, now: Instant, event: &mut Event, evidence: Evidence) -> bool {
         self.io.now = self.io.now.max(now);
         let holder = self.holder.as_mut();
-        let is_taken = holder.is_some_and(|it| it.intercept(&mut self.io, event, evidence));
+        let is_taken = holder.is_some_and(|it| it.takes(&mut self.io, event, evidence));
         // The end of one call can release the next.
         let is_call = matches!(event, Event::Settled { token, .. } if !Io::is_internal(*token));
         self.is_dirty |= is_taken || is_call && self.holder.as_ref().is_some_and(|it| it.has_due());
@@ -89,7 +89,7 @@ impl Endpoint {
 
     fn hub_takes(&mut self, event: &Event) -> bool {
         let hub = self.hub.as_mut();
-        hub.is_some_and(|hub| hub.intercept(&mut self.io, event))
+        hub.is_some_and(|hub| hub.takes(&mut self.io, event))
     }
 
     #[expect(

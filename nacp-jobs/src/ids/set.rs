@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::ops::Bound;
 
 use super::Id;
+use crate::membership::Membership;
 
 /// Holds only the numbers, so that one B-tree is compiled for all types of id.
 #[derive(Clone)]
@@ -32,14 +33,6 @@ impl<K: Id> IdSet<K> {
         self.0.remove(&id.number())
     }
 
-    /// Inserts or removes the id.
-    pub fn set(&mut self, id: K, is_member: bool) {
-        match is_member {
-            true => self.insert(id),
-            false => self.remove(&id),
-        };
-    }
-
     pub fn first(&self) -> Option<K> {
         self.0.first().copied().map(K::from_number)
     }
@@ -57,6 +50,12 @@ impl<K: Id> IdSet<K> {
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = K> {
         self.0.iter().copied().map(K::from_number)
+    }
+}
+
+impl<K: Id> Membership<K> for IdSet<K> {
+    fn set(&mut self, id: K, is_member: bool) {
+        self.0.set(id.number(), is_member);
     }
 }
 

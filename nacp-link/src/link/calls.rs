@@ -15,7 +15,7 @@ use hashbrown::HashMap;
 use nacp_proto::{Body, Message, MessageId, MessageType, Response};
 
 use super::context::Context;
-use super::flush::Flush;
+use super::unregister_deadline::Flush;
 use crate::ids::sorted_ids;
 use crate::out::Out;
 use crate::record::Record;
@@ -257,7 +257,7 @@ impl Calls {
     ) {
         let call = self.end(cx, &record.id, reason, out);
         for token in [record.token, call] {
-            out.settle_with(token, Settlement::Undelivered(out.reason(reason)), evidence);
+            out.undelivered_with(token, reason, evidence);
         }
     }
 

@@ -14,7 +14,7 @@ use crate::farewell::{ENVELOPE, Farewell};
 use crate::out::{self, Out};
 use crate::peer::{Peer, is_within};
 use crate::report::Reason;
-use crate::{Cause, Evidence, Leftovers, Settlement, Undelivered};
+use crate::{Cause, Evidence, Leftovers, Undelivered};
 
 /// A gateway may lose the unregister, and its ACK timeout ends the link without a replay.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -103,11 +103,7 @@ impl Link {
         for id in self.calls.given_back(out) {
             let Some(record) = self.outbound.remove(&id) else {
                 let token = self.calls.end(&self.cx, &id, reason, out);
-                out.settle_with(
-                    token,
-                    Settlement::Unanswered(out.reason(reason)),
-                    Evidence::Unstarted,
-                );
+                out.unanswered_with(token, reason, Evidence::Unstarted);
                 continue;
             };
             let evidence = match record.submitted_at {

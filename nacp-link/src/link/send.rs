@@ -11,7 +11,7 @@ use crate::out::Out;
 use crate::record::Repeat;
 use crate::report::Reason;
 use crate::request::opens_streams;
-use crate::{Evidence, Refused, Request, Settlement, StreamEnd, Token, Undelivered};
+use crate::{Evidence, Refused, Request, StreamEnd, Token, Undelivered};
 
 impl Link {
     /// Queues a message, and registers the waiter for its response.
@@ -206,11 +206,7 @@ impl Link {
         if is_acknowledged {
             out.unanswered(token, Undelivered::Timeout);
         } else {
-            out.settle_with(
-                token,
-                Settlement::Undelivered(out.reason(Undelivered::Timeout)),
-                evidence,
-            );
+            out.undelivered_with(token, Undelivered::Timeout, evidence);
         }
         out.touch(self.cx.key);
     }

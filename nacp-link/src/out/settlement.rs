@@ -32,13 +32,33 @@ impl Out {
     }
 
     pub(crate) fn undelivered(&mut self, token: Option<Token>, reason: Undelivered) {
-        let reason = self.reason(reason);
-        self.settle(token, Settlement::Undelivered(reason));
+        self.undelivered_with(token, reason, Evidence::None);
+    }
+
+    pub(crate) fn undelivered_with(
+        &mut self,
+        token: Option<Token>,
+        reason: Undelivered,
+        evidence: Evidence,
+    ) {
+        self.settle_with(
+            token,
+            Settlement::Undelivered(self.reason(reason)),
+            evidence,
+        );
     }
 
     pub(crate) fn unanswered(&mut self, token: Option<Token>, reason: Undelivered) {
-        let reason = self.reason(reason);
-        self.settle(token, Settlement::Unanswered(reason));
+        self.unanswered_with(token, reason, Evidence::None);
+    }
+
+    pub(crate) fn unanswered_with(
+        &mut self,
+        token: Option<Token>,
+        reason: Undelivered,
+        evidence: Evidence,
+    ) {
+        self.settle_with(token, Settlement::Unanswered(self.reason(reason)), evidence);
     }
 
     pub(crate) fn cancelled(&mut self, running: RunningId, reason: Undelivered) {
@@ -55,7 +75,7 @@ impl Out {
     }
 
     /// During termination, every failure is attributed to it.
-    pub(crate) const fn reason(&self, reason: Undelivered) -> Undelivered {
+    const fn reason(&self, reason: Undelivered) -> Undelivered {
         if self.is_terminating {
             Undelivered::Terminated
         } else {

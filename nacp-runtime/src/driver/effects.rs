@@ -15,7 +15,7 @@ use crate::pending::streams::Half;
 
 impl State {
     #[inline]
-    pub(crate) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
+    pub(crate) fn route_effects(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
         #[cfg(feature = "hub")]
         super::hub::set_clock(driver, &mut self.endpoint, now);
         let login = self.endpoint.node().users().login().0;

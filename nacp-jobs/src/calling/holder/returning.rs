@@ -28,7 +28,7 @@ const SUBSCRIPTION: Intent = Intent::new(
 impl Holder {
     /// Looks at an event of the node, and gives subscriptions the driver's ids. Returns `true` if the event is the holder's alone.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others end no request")]
-    pub(crate) fn intercept(&mut self, io: &mut Io, event: &mut Event, evidence: Evidence) -> bool {
+    pub(crate) fn takes(&mut self, io: &mut Io, event: &mut Event, evidence: Evidence) -> bool {
         match event {
             Event::Settled { token, settlement } if Io::is_internal(*token) => {
                 self.handle_subscribed(io, *token, settlement)

@@ -13,6 +13,7 @@ use super::task::{Attempt, Position};
 use super::{Context, Group, lookup};
 use crate::ids::CallId;
 use crate::io::{Io, Purpose};
+use crate::membership::Membership;
 use crate::wire::{self, Locate};
 
 /// How many workers are asked at a time, besides one for each task that waits for the responses.

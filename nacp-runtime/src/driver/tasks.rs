@@ -11,7 +11,7 @@ use super::{Driver, Flush, State};
 use crate::executor::watchdog::Watchdog;
 
 /// Fires the deadlines of the endpoint and the parts.
-pub(crate) async fn run(driver: Arc<Driver>) {
+pub(crate) async fn fire_timers(driver: Arc<Driver>) {
     loop {
         let due = {
             let state = &mut *driver.lock();
@@ -50,7 +50,7 @@ pub(crate) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, n
     }
 }
 
-/// Sends the events and progress updates that were left to it.
+/// Sends the events, progress updates and stream items that were left to it.
 pub(crate) async fn flush(driver: Arc<Driver>) {
     loop {
         driver.flush.notified().await;
