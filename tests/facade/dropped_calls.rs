@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use nacp::connection::MemoryTransport;
 use nacp::middleware::Incoming;
 use nacp::proto::{Body, RequestKind, RequestOptions};
-use nacp::{AbilityContext, Builder, HandlerError, Handlers, NApp, Payload};
+use nacp::{AbilityContext, Builder, HandlerError, Handlers, JobContext, NApp, Payload};
 use nacp_jobs::Failure;
 use nacp_test_support::wire::Wire;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -100,10 +100,11 @@ async fn a_request_that_is_skipped_after_its_limit_fails_with_deadline_exceeded(
     };
     let shed = async |request: Incoming| Err(request.skipped().await);
     let handlers = || {
-        let never = async |(): ()| std::future::pending::<Result<(), HandlerError>>().await;
         Handlers::default()
-            .ability("ability", never)
-            .job("job", never)
+            .ability("ability", async |(): ()| Ok::<_, HandlerError>(()))
+            .job("job", async |_: JobContext, (): ()| {
+                Ok::<_, HandlerError>(())
+            })
     };
     for (handlers, limit_ms) in [
         (handlers(), 0),
