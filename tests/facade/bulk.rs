@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use nacp::monitor::LinkState;
 use nacp::{HandlerError, Job, NApp, Payload, SendError, Undelivered};
+use nacp_test_support::deadline::if_ready;
 
 use crate::support::{Heard, Line, Net, Outcome, hearing, quick, sees, target, until, within};
 
@@ -83,7 +84,7 @@ over_lines! {
                 }
             });
             within("the ACKs", running.job.signal_all(inputs)).await?;
-            let states = std::iter::from_fn(|| Some(changes.next().now_or_never()??.state));
+            let states = std::iter::from_fn(|| Some(if_ready(changes.next())??.state));
             assert_eq!(Vec::from_iter(states), [LinkState::Offline, LinkState::Online]);
             assert_eq!(running.finish().await, Vec::from_iter(0..1500));
         }

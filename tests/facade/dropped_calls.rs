@@ -8,6 +8,7 @@ use nacp::middleware::Incoming;
 use nacp::proto::{Body, RequestKind, RequestOptions};
 use nacp::{AbilityContext, Builder, HandlerError, Handlers, JobContext, NApp, Payload};
 use nacp_jobs::Failure;
+use nacp_test_support::deadline::if_ready;
 use nacp_test_support::wire::Wire;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -88,7 +89,7 @@ async fn a_call_that_is_dropped_before_its_handler_starts_is_skipped() {
     let call = pair.caller.request::<()>("server", "poll", &());
     assert_eq!(call.now_or_never(), None);
     pair.caller.health("server").await.unwrap();
-    assert_eq!(pair.polls.recv().now_or_never(), None);
+    assert_eq!(if_ready(pair.polls.recv()), None);
 }
 
 /// A caller reports that kind as its own timeout, so its error does not depend on which side's timer is first.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use nacp::events::{SubscribeError, Subscription};
 use nacp::monitor::LinkState;
 use nacp::proto::MessageType;
 use nacp::{Builder, NApp};
+use nacp_test_support::deadline::if_ready;
 use nacp_test_support::wire::Wire;
 
 use crate::support::{Net, Outcome, sees, target, within};
@@ -22,7 +22,7 @@ fn sent(node: &NApp, message_type: MessageType) -> u64 {
 /// What a stream has got until now.
 fn names(stream: &mut Subscription) -> Vec<String> {
     let mut names = Vec::new();
-    while let Some(Some(item)) = stream.next().now_or_never() {
+    while let Some(Some(item)) = if_ready(stream.next()) {
         names.push(item.name.to_string());
     }
     names

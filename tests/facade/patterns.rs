@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use futures_util::FutureExt;
 use nacp::NApp;
 use nacp::bus::Pattern;
 use nacp::events::SubscribeError;
+use nacp_test_support::deadline::if_ready;
 
 use crate::support::{Net, Outcome, target, within};
 
@@ -127,7 +127,7 @@ over_both! {
             }
             // Behind every event that the server has sent.
             client.heartbeat("server").await?;
-            assert_eq!(stream.next().now_or_never(), None, "case {line}: {pattern}");
+            assert_eq!(if_ready(stream.next()), None, "case {line}: {pattern}");
             within("the answer", stream.unsubscribe()).await?;
         }
         Ok(())

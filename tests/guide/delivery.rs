@@ -10,6 +10,7 @@ use nacp::connection::Reconnect;
 use nacp::events::{StreamEnd, Subscription};
 use nacp::jobs::Signal;
 use nacp::{HandlerError, Job, JobContext, NApp, Payload, RequestError, SendError};
+use nacp_test_support::deadline::if_ready;
 use nacp_test_support::faults::{Faults, Flow};
 use nacp_test_support::wire::Wire;
 use tokio::sync::mpsc;
@@ -191,7 +192,7 @@ impl Pair {
 
     /// Returns the received events, each with its `missed`.
     fn events(&mut self) -> Vec<(u32, Option<u64>)> {
-        let events = std::iter::from_fn(|| self.subscription.next().now_or_never()?);
+        let events = std::iter::from_fn(|| if_ready(self.subscription.next())?);
         events
             .map(|event| (event.decode().unwrap(), event.missed))
             .collect()
@@ -199,7 +200,7 @@ impl Pair {
 
     /// Returns the received updates and parts, each with its `missed`.
     async fn items(&mut self) -> Vec<(u32, u64)> {
-        let items = std::iter::from_fn(|| self.job.next().now_or_never()?);
+        let items = std::iter::from_fn(|| if_ready(self.job.next())?);
         let items = items
             .map(|item| (item.decode().unwrap(), item.missed.unwrap()))
             .collect();
@@ -277,7 +278,7 @@ async fn everything_fails_when_the_grace_period_expires() {
         pair.subscription.ended(),
         Some(StreamEnd::Undelivered(PeerGone))
     );
-    assert_eq!(pair.job.next().now_or_never(), Some(None));
+    assert_eq!(if_ready(pair.job.next()), Some(None));
     assert_eq!(pair.result(), Err(RequestError::Gone(PeerGone)));
     assert_eq!(outcomes(sends), [Err(PeerGone); 4]);
 }
@@ -292,7 +293,7 @@ async fn a_restarted_worker_receives_no_transmitted_call() {
     pair.emit(2).await;
     assert_eq!(pair.handled(), (0, 0));
     assert_eq!(pair.events(), [(2, None)]);
-    assert_eq!(pair.job.next().now_or_never(), Some(None));
+    assert_eq!(if_ready(pair.job.next()), Some(None));
     assert_eq!(pair.result(), Err(RequestError::Gone(SessionLost)));
     assert_eq!(
         outcomes([call, acknowledged, signal]),

@@ -3,8 +3,8 @@
 use std::assert_matches;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use futures_util::FutureExt as _;
 use nacp::Undelivered;
+use nacp_test_support::deadline::if_ready;
 
 use super::*;
 
@@ -109,7 +109,7 @@ async fn a_refused_user_recovers_without_a_reconnect_although_the_server_has_add
         let user = within_a_day(ann.whoami("after")).await;
         assert_eq!(user.unwrap(), "user:ann", "admitted: {was_admitted}");
         assert_eq!(server.jobs("ann/1").await, Ok(vec![]));
-        assert_eq!(changes.next().now_or_never(), None);
+        assert_eq!(if_ready(changes.next()), None);
         assert_eq!(site.posts(), [""; 0]);
     }
 }

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use futures_util::FutureExt as _;
 use nacp::MessageId;
 use nacp::events::Subscription;
 use nacp::service::{Client, Watch};
+use nacp_test_support::deadline::if_ready;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -286,7 +286,7 @@ async fn a_second_user_neither_sees_nor_disturbs_any_request(setup: Setup) {
     assert!(output.recv().await.is_err());
     settle().await;
     for mut subscription in subscriptions {
-        let event = subscription.next().now_or_never();
+        let event = if_ready(subscription.next());
         assert!(event.is_none(), "{event:?}");
     }
 }

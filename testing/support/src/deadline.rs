@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::{Arc, mpsc};
-use std::task::{Context, Poll, Wake};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -12,6 +12,15 @@ pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     match tokio::time::timeout(DEADLINE, future).await {
         Ok(result) => result,
         Err(_) => panic!("waited {DEADLINE:?} in vain for {what}"),
+    }
+}
+
+/// Returns the output of a future that is ready. With `now_or_never`, it would seem not to be once the task has spent tokio's budget.
+pub fn if_ready<T>(future: impl Future<Output = T>) -> Option<T> {
+    let future = pin!(tokio::task::coop::unconstrained(future));
+    match future.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => Some(output),
+        Poll::Pending => None,
     }
 }
 
