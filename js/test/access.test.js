@@ -72,13 +72,14 @@ test("20.1.3: the id of a dialled app is refused to a principal and a stranger, 
   }
 });
 
-test("20.1.3: a stranger has a dialled id only from a refusal as in use until the next attempt ends otherwise", async (t) => {
-  for (const [refusals, verdict] of [[["appId-in-use"], undefined], [["appId-in-use", "limit-reached"], "appId-in-use"]]) {
+test("20.1.3: a stranger has a dialled id only from a refusal as in use until a round of the addresses ends without one", async (t) => {
+  const both = ["appId-in-use", "limit-reached"];
+  for (const [target, refusals, verdict] of [["hub@hub", ["appId-in-use"]], ["hub@hub", both, "appId-in-use"], ["hub@hub:1,hub:2", both]]) {
     const app = made(WireApp, "worker", { admit: "everybody" });
     t.after(() => app.links.forEach((link) => link.drop("terminated")));
-    const connecting = app.connect("hub@hub");
+    const connecting = app.connect(target);
     for (const whyNotOk of refusals) {
-      const wire = await app.dials();
+      const wire = Object.assign(await app.dials(), { name: "hub" });
       wire.answer(await wire.hearsType("register"), {}, { isOk: false, whyNotOk });
     }
     // Two apps that dial each other retry in step, so each register arrives during the other's attempt.

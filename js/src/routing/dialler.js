@@ -49,8 +49,8 @@ const IMPATIENT_WAIT = 1000;
  * @property {Sleeper} sleeper Closed once the app is no longer wanted.
  * @property {number} wait The most milliseconds before the next redial.
  * @property {boolean} [isUrgent] Whether the credentials have changed since the last dial.
- * @property {boolean} [isTurnedAway] Whether the last attempt has ended with `appId-in-use`. That holds during the next one, or two apps
- *   that retry in step would refuse each other until they give up.
+ * @property {boolean} [isTurnedAway] Whether an address has answered `appId-in-use` in this round of the addresses or the last. Two apps
+ *   that retry in step would otherwise refuse each other until they give up.
  * @property {Failures} [failures]
  * @property {{ denials: Denials }} [forever]
  * @property {boolean} [isGateway] Unknown until the app has been online.
@@ -465,13 +465,23 @@ export class Dialler {
    * @param {number} limit
    * @param {Denials} [denials]
    */
-  #attempt(wish, { addresses, auth, headers }, limit, denials) {
+  async #attempt(wish, { addresses, auth, headers }, limit, denials) {
     /** @param {RequestError} error */
     const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish, error);
+    let isTurnedAway = false;
     /** @type {Attempt} */
-    const attempt = (address, share) => this.#asCurrentUser((isStale) => this.#register(wish, { address, addresses, auth, headers }, share, isStale));
+    const attempt = (address, share) =>
+      this.#asCurrentUser((isStale) => this.#register(wish, { address, addresses, auth, headers }, share, isStale)).catch((error) => {
+        if (error?.reason === "appId-in-use") wish.isTurnedAway = isTurnedAway = true;
+        throw error;
+      });
     const options = { failover: this.#failover, onskipped, denials };
-    return tryEach(addresses, limit, wish.forever && addresses === wish.place?.addresses ? this.#withRests(wish, attempt) : attempt, options);
+    try {
+      return await tryEach(addresses, limit, wish.forever && addresses === wish.place?.addresses ? this.#withRests(wish, attempt) : attempt, options);
+    } catch (error) {
+      wish.isTurnedAway = isTurnedAway;
+      throw error;
+    }
   }
 
   /**
@@ -537,7 +547,6 @@ export class Dialler {
       throw error ?? new RequestError("session-lost");
     } catch (error) {
       if (link.isDirect && !sleeper.isClosed) return false;
-      wish.isTurnedAway = error instanceof RequestError && error.reason === "appId-in-use";
       throw error;
     }
   }
