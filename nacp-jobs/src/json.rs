@@ -128,8 +128,9 @@ fn hash(name: &str) -> u64 {
 }
 
 fn float(token: &str) -> Result<f64, JsonError> {
-    let float = token.parse().ok().filter(|it: &f64| it.is_finite());
-    let float = float.ok_or(JsonError::Meaningless("number out of range"))?;
+    // `str::parse` misreads a very large exponent.
+    let float =
+        serde_json::from_str(token).map_err(|_| JsonError::Meaningless("number out of range"))?;
     if !decimal::carries(float, token) {
         let text = format!("{token:.64}");
         return Err(JsonError::Rounded { text, float });
@@ -192,6 +193,16 @@ mod tests {
         ] {
             assert_eq!(convert(json).as_deref(), Ok(cbor), "{json}");
         }
+    }
+
+    #[test]
+    fn an_exponent_counts_in_full() {
+        let number = |zeros: usize| format!("0.{}1e700000", "0".repeat(zeros));
+        assert_eq!(convert(&number(699_999)), convert("1.0"));
+        assert_eq!(
+            convert(&number(69_999)),
+            Err("number out of range".to_owned())
+        );
     }
 
     #[test]
