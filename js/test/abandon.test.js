@@ -260,6 +260,23 @@ test("givenUp fires at the deadline, however late it is read, and signal does no
   assert.deepEqual(contexts.map(({ signal }) => signal.aborted), [false, false, false, false]);
 });
 
+test("a failure without a kind is deadline-exceeded only once the limit has expired", async (t) => {
+  const advance = virtualTime(t);
+  const after = (time, error) => () => new Promise((_, reject) => setTimeout(reject, time, error));
+  const abilities = {
+    early: after(99, "no"),
+    late: after(100, "no"),
+    permanent: after(100, Object.assign(new Error("no"), { kind: "permanent", expose: true })),
+    watching: (_, { givenUp }) => once(givenUp, "abort").then(() => givenUp.throwIfAborted()),
+  };
+  const wire = await scenario(t, { abilities }).connect(native("1"));
+  const ids = Object.keys(abilities).map((name) => request(wire, name, {}, { limit: 100 }));
+  await advance(99);
+  await advance(1);
+  const responses = await Promise.all(ids.map((id) => responseTo(wire, id)));
+  assert.deepEqual(responses.map(({ payload }) => payload.kind), [undefined, "deadline-exceeded", "permanent", "deadline-exceeded"]);
+});
+
 test("a deadline beyond the range of a timer does not fire early", async (t) => {
   const advance = virtualTime(t);
   const { wire, contexts } = await serving(t, { heartbeatInterval: Infinity, ackTimeout: Infinity });

@@ -97,6 +97,16 @@ impl Failure {
             .failed()
     }
 
+    /// Returns the response of a handler that has ended after its caller's deadline. A failure of no known kind is probably caused
+    /// by that deadline, and may reach the caller before its own timer has fired.
+    #[doc(hidden)]
+    pub fn after_deadline(answer: Answer) -> Answer {
+        match answer.why() == Some(FAILED) && Self::read(answer.payload()).kind.is_none() {
+            true => Self::deadline_exceeded(),
+            false => answer,
+        }
+    }
+
     /// Creates a failure with a message.
     pub fn new(error: impl Into<String>) -> Self {
         Self {

@@ -114,7 +114,10 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
             };
             #[cfg(feature = "metrics")]
             driver.record_handler(&self.durations, &run, began, &answer);
-            answer
+            match answer.why().is_some() && run.has_expired() {
+                true => Failure::after_deadline(answer),
+                false => answer,
+            }
         })
     }
 

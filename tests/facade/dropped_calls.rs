@@ -94,12 +94,17 @@ async fn a_call_that_is_dropped_before_its_handler_starts_is_skipped() {
 
 /// A caller reports that kind as its own timeout, so its error does not depend on which side's timer is first.
 #[tokio::test(start_paused = true)]
-async fn a_request_that_is_skipped_after_its_limit_fails_with_deadline_exceeded() -> Outcome {
+async fn a_request_that_is_skipped_or_fails_after_its_limit_is_deadline_exceeded() -> Outcome {
     let queue = async |request: Incoming| {
         tokio::time::sleep(Duration::from_millis(50)).await;
         request.proceed().await
     };
     let shed = async |request: Incoming| Err(request.skipped().await);
+    let late = async |request: Incoming| {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        drop(request);
+        Err(nacp::RequestError::TimedOut.into())
+    };
     let handlers = || {
         Handlers::default()
             .ability("ability", async |(): ()| Ok::<_, HandlerError>(()))
@@ -111,6 +116,7 @@ async fn a_request_that_is_skipped_after_its_limit_fails_with_deadline_exceeded(
         (handlers(), 0),
         (handlers().wrap(queue), 20),
         (handlers().wrap(shed), 20),
+        (handlers().wrap(late), 20),
     ] {
         let net = Net::Wire(Wire::default());
         let server = net.server("server").handlers(handlers).start().await?;

@@ -116,7 +116,7 @@ export class Notices {
 export class GivenUp {
   /** @type {AbortController | undefined} */
   #controller;
-  /** @type {Error | undefined} The first cause. */
+  /** @type {Error & { kind?: string } | undefined} The first cause. */
   #reason;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
@@ -127,9 +127,9 @@ export class GivenUp {
     this.#expiresAt = limit === undefined ? Infinity : performance.now() + limit;
   }
 
-  /** Only for a handler that has not started, since `close` ends the deadline. */
+  /** Whether the deadline has passed before any other cause, and before `close`. */
   get hasExpired() {
-    return performance.now() >= this.#expiresAt;
+    return this.#reason?.kind === "timed-out" || performance.now() >= this.#expiresAt;
   }
 
   get signal() {

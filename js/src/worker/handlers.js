@@ -352,7 +352,8 @@ export class Handlers {
     } catch (error) {
       const { aborted, reason } = run.signal;
       stage = reason?.kind === "aborted" ? "aborted" : "failed";
-      answer(aborted ? "aborted" : "failed", run.isOverdue ? failure(DEADLINE_EXCEEDED) : this.#fail(run, name, request, error));
+      const outcome = run.isOverdue ? undefined : this.#fail(run, name, request, error);
+      answer(aborted ? "aborted" : "failed", !outcome || isDueToDeadline(run, outcome.payload) ? failure(DEADLINE_EXCEEDED) : outcome);
     } finally {
       cancelLimit?.();
       free();
@@ -376,6 +377,11 @@ export class Handlers {
     this.#napp.warn({ ...warning, errorId }, `${text} in the handler ${JSON.stringify(name)}: ${JSON.stringify(payload.error)}`);
     return { ...outcome, payload, withheld: { ...payload, error: text } };
   }
+}
+
+/** Such a failure may reach the caller before its own timer has fired (specification, rule 8.1.10). `givenUp` has the kind `timed-out`. */
+function isDueToDeadline(run, { kind }) {
+  return run.hasExpired && (kind === undefined || kind === "timed-out");
 }
 
 /** Returns what a keyed request asks for, or `undefined` if it is malformed. */
