@@ -12,7 +12,7 @@
 //! | [`store`] | the journal, and what each change writes |
 //! | [`suspects`] | the jobs that may have crashed the process |
 //! | [`hubs`] | each hub's lease, and which job runs each [`attempt`] |
-//! | [`lifecycle`] | the phase of a shutdown, and who waits for it |
+//! | [`shutdown`] | the phase of a shutdown, and who waits for it |
 //! | [`Readers`], [`Controls`] | the callers and the operators that wait for a job |
 //!
 //! A part's fields are private, and it takes the job or the other parts that it needs as arguments. [`Worker`] routes between
@@ -22,9 +22,9 @@ mod attempt;
 mod hubs;
 mod inputs;
 mod job;
-mod lifecycle;
 mod outcomes;
 mod runs;
+mod shutdown;
 mod slots;
 mod state;
 mod store;
@@ -49,9 +49,9 @@ use crate::owner::readers::Readers;
 use hubs::Hubs;
 pub(crate) use inputs::Deletion;
 use job::Job;
-use lifecycle::Lifecycle;
 use outcomes::Outcomes;
 use runs::Runs;
+use shutdown::Shutdown;
 pub use slots::SharedSlots;
 use slots::Slots;
 use state::Input;
@@ -65,7 +65,7 @@ const MAX_CLOCK_STEP: u64 = 10_000_000;
 
 #[derive(Debug)]
 pub(crate) struct Worker {
-    lifecycle: Lifecycle,
+    shutdown: Shutdown,
     clock: WallClock,
     jobs: JobTable,
     slots: Slots,
@@ -86,7 +86,7 @@ pub(crate) struct Worker {
 impl Worker {
     pub(crate) fn new(config: Config, now: Instant, unix: Duration) -> Self {
         Self {
-            lifecycle: Lifecycle::default(),
+            shutdown: Shutdown::default(),
             clock: WallClock::new(now, unix),
             jobs: JobTable::new(&config),
             slots: Slots::default(),
@@ -104,7 +104,7 @@ impl Worker {
     }
 
     pub(crate) fn is_draining(&self) -> bool {
-        !self.lifecycle.is_serving()
+        !self.shutdown.is_serving()
     }
 
     /// Returns whether it has a job or an outcome, which a dispatcher would run again if it could not ask.
@@ -117,7 +117,7 @@ impl Worker {
     }
 
     pub(crate) fn store_error(&self) -> Option<&str> {
-        if self.lifecycle.is_abandoned() {
+        if self.shutdown.is_abandoned() {
             return Some("a write failed during shutdown");
         }
         self.store.error()
@@ -155,11 +155,7 @@ impl Worker {
             self.start_queued(io, handler);
             self.refresh_positions(io, handler);
         }
-        let free = |name: &str| {
-            self.slots
-                .free(name)
-                .filter(|_| self.lifecycle.is_serving())
-        };
+        let free = |name: &str| self.slots.free(name).filter(|_| self.shutdown.is_serving());
         self.vacancies.advance(io, free);
         while let Some(receipt) = self.readers.poll(io) {
             self.runs
@@ -169,7 +165,7 @@ impl Worker {
     }
 
     fn start_queued(&mut self, io: &mut Io, handler: HandlerId) {
-        while self.lifecycle.is_serving()
+        while self.shutdown.is_serving()
             && let Some(id) = self.slots.next_job(handler)
         {
             self.apply(io, id, Input::Slot);

@@ -128,7 +128,7 @@ pub(crate) enum Flush<'a> {
     Soon,
     /// By the task that is gathering messages for this app, and `Soon` if there is none.
     AfterGathering(&'a AppId),
-    /// By the flush task. This is for events and progress, which no future waits for.
+    /// By the flush task. This is for events, progress and streams.
     Later,
     /// When the caller finishes this work.
     Into(&'a mut Deferred),

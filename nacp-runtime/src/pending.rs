@@ -1,7 +1,7 @@
 //! What this app's own futures wait for: responses, capacity, jobs, streams and subscribed events.
 
-pub(crate) mod calls;
 pub(crate) mod inbox;
+pub(crate) mod inboxes;
 pub(crate) mod streams;
 pub(crate) mod subscriptions;
 pub(crate) mod wait_queue;
@@ -14,7 +14,7 @@ use crate::sync::waiters::Waiters;
 pub(crate) struct Pending {
     pub(crate) tokens: Waiters,
     pub(crate) senders: wait_queue::WaitQueues,
-    pub(crate) calls: calls::Calls,
+    pub(crate) inboxes: inboxes::Inboxes,
     pub(crate) streams: streams::StreamWakers,
     pub(crate) subscriptions: subscriptions::Subscriptions,
     pub(crate) watched: watches::WatchedApps,

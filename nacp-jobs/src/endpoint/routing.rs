@@ -137,7 +137,7 @@ impl Endpoint {
                 self.io.respond(&running, Answer::ok(Payload::empty()));
             }
             event => {
-                if !self.observe(&event) {
+                if !self.machines_take(&event) {
                     self.io.emit(Effect::Node(event));
                 }
             }
@@ -149,7 +149,7 @@ impl Endpoint {
         clippy::wildcard_enum_match_arm,
         reason = "all other events are the driver's"
     )]
-    fn observe(&mut self, event: &Event) -> bool {
+    fn machines_take(&mut self, event: &Event) -> bool {
         match event {
             Event::Request(request) if request.kind == RequestKind::Event => {
                 return self.serve_streams(request)

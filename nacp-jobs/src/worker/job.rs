@@ -6,7 +6,7 @@ use nacp_link::{Answer, ArgumentCharge, JobAction, PolicyValue, Token, UserId, W
 use nacp_proto::{AppId, Headers, MessageId, Payload, Text};
 
 use super::attempt::Attempt;
-use super::lifecycle::shutting_down;
+use super::shutdown::shutting_down;
 use super::state::State;
 use crate::effect::mailbox::Mailbox;
 use crate::ids::{HandlerId, JobId, JobKey, RunId};

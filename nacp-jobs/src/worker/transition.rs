@@ -102,7 +102,7 @@ impl Worker {
                 self.slots.enqueue(id, job);
                 // Starting here keeps jobs and abilities in the order of their requests.
                 let is_next = self.slots.next_job(job.handler?) == Some(id);
-                (is_next && self.lifecycle.is_serving()).then_some(Input::Slot)
+                (is_next && self.shutdown.is_serving()).then_some(Input::Slot)
             }
             State::Starting => {
                 job.set_starts(job.header.starts.saturating_add(1));

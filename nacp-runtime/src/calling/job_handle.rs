@@ -56,7 +56,7 @@ impl Driver {
             if state.evictions() > before {
                 self.evicting.insert(&to);
             }
-            state.pending.calls.insert(id, &inbox);
+            state.pending.inboxes.insert(id, &inbox);
             Ok((id, state.endpoint.holds_for(&to)))
         });
         let (id, may_move) = sending.await?;
@@ -80,7 +80,7 @@ impl Driver {
         let (inbox, key) = (self.inbox(&submission), submission.request.key.clone());
         let id = self.drive(|state, now| {
             let id = state.endpoint.dispatch(now, submission, placement);
-            state.pending.calls.insert(id, &inbox);
+            state.pending.inboxes.insert(id, &inbox);
             id
         });
         Call {
@@ -252,7 +252,7 @@ impl Drop for Call {
                 .as_ref()
                 .is_none_or(|it| it.supervised.is_none())
             {
-                state.pending.calls.remove(self.id);
+                state.pending.inboxes.remove(self.id);
             }
             state.consume_parts(now, self.inbox.close());
             let is_taken = |it: &CallStatus| it.state == JobState::Ended && it.outcome.is_none();

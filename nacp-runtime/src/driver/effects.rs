@@ -216,7 +216,7 @@ impl State {
             | Effect::Progress { .. }
             | Effect::Part { .. }
             | Effect::Finished { .. } => {
-                let receipt = self.pending.calls.handle(effect, notices, wakes);
+                let receipt = self.pending.inboxes.handle(effect, notices, wakes);
                 self.consume_parts(now, receipt);
             }
             Effect::MembersChanged => {
@@ -232,7 +232,7 @@ impl State {
                 wakes.wake(self.pending.streams.remove(&(owner, Half::Reader)))
             }
             Effect::RoutesChanged => wakes.wake(self.pending.senders.wakers()),
-            // `drain` has done what these ask for.
+            // `route_effects` routes the node's events, and transmits again after any other effect.
             Effect::Transmit if self.endpoint.is_closing() => self.stop_all_dialling(now),
             Effect::Node(_) | Effect::Transmit => {}
             _ => warn_of_unknown("an effect of nacp-jobs"),

@@ -14,7 +14,7 @@ pub(crate) struct Flusher {
     unsent: usize,
     /// When the first of them was left to the flush task.
     since: Option<Instant>,
-    /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint.
+    /// Sends to this app are only queued: a task has yielded so that more can gather, and will then route the effects.
     gathering: Option<AppId>,
 }
 

@@ -96,7 +96,7 @@ impl Worker {
         argument: Payload,
         opening: Option<Opening>,
     ) -> Result<(), Answer> {
-        self.lifecycle.check_serving()?;
+        self.shutdown.check_serving()?;
         let record = self.jobs.record(io, &self.clock, request, argument);
         let mut job = Job::unkeyed(io, name, record);
         let limit = request
@@ -248,7 +248,7 @@ impl Worker {
         }
         // A draining worker still stores a job for its next start.
         if !self.store.is_open() {
-            self.lifecycle.check_serving()?;
+            self.shutdown.check_serving()?;
         }
         let scope = scope::of(io, &request.from);
         self.jobs
@@ -309,7 +309,7 @@ impl Worker {
             }
         };
         Located {
-            is_accepting: self.lifecycle.is_serving() && self.store_error().is_none(),
+            is_accepting: self.shutdown.is_serving() && self.store_error().is_none(),
             jobs: keys
                 .into_iter()
                 .take(wire::MAX_LOCATE)

@@ -31,7 +31,7 @@ impl Worker {
         if !access::allows_by_key(io, hub, JobAction::Start, &job_key, None) {
             return Err(failure::forbidden());
         }
-        self.lifecycle.check_serving()?;
+        self.shutdown.check_serving()?;
         self.check_capacity(io, request, &job_key.name)?;
         job_key.key = key.clone();
         if self.hubs.find(hub, key.clone()).is_some() || self.jobs.find(&job_key).is_some() {
@@ -70,7 +70,7 @@ impl Worker {
             false => (Vec::new(), Vec::new()),
         };
         Leased {
-            is_accepting: self.lifecycle.is_serving(),
+            is_accepting: self.shutdown.is_serving(),
             attempts,
             can_stop: true,
             shared,

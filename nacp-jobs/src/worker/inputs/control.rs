@@ -309,7 +309,7 @@ impl Worker {
     }
 
     pub(crate) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
-        let is_last = self.lifecycle.has_terminated();
+        let is_last = self.shutdown.has_terminated();
         let state = || self.jobs.get(id).map(|job| job.status(false).state());
         self.controls.complete(io, id, state, is_last);
     }

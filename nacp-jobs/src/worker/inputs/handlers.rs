@@ -98,7 +98,7 @@ impl Worker {
     }
 
     pub(crate) fn checkpoint(&mut self, io: &mut Io, run: RunId, state: Payload, token: Token) {
-        if self.lifecycle.is_abandoned() {
+        if self.shutdown.is_abandoned() {
             return io.settle(token, Err(Undelivered::Terminated));
         }
         let job = self.runs.job_of(run, &mut self.jobs);

@@ -158,7 +158,7 @@ impl Worker {
         for (id, _) in waiters {
             self.discard_oversized(io, id);
         }
-        if self.lifecycle.handle_write_failed() {
+        if self.shutdown.handle_write_failed() {
             // This leaves the store as a crash would have. Later changes would be incomplete without those that are dropped.
             self.store.close();
             self.jobs.abandon(io);
@@ -167,7 +167,7 @@ impl Worker {
 
     /// Starts a write if one is due.
     pub(crate) fn flush(&mut self, io: &mut Io) {
-        self.store.flush(io, self.lifecycle.is_serving());
+        self.store.flush(io, self.shutdown.is_serving());
     }
 
     pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {

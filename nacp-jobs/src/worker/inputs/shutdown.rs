@@ -8,19 +8,19 @@ use crate::io::Io;
 use crate::stream::Streaming;
 use crate::worker::Worker;
 use crate::worker::job::Job;
-use crate::worker::lifecycle::shutting_down;
+use crate::worker::shutdown::shutting_down;
 use crate::worker::state::{Input, State};
 
 impl Worker {
     /// Starts no more jobs, and ends the resumable downloads. One that returned at the news of the shutdown would look complete.
     pub(crate) fn begin_termination(&mut self, io: &mut Io) {
-        self.lifecycle.close();
+        self.shutdown.close();
         self.end_reopenable(io, |it| it == Streaming::Resumable);
     }
 
     /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
     pub(crate) fn drain(&mut self, io: &mut Io) {
-        self.lifecycle.close();
+        self.shutdown.close();
         let can_resume = |job: &Job| self.store.holds(job) || job.attempt().is_some();
         for id in self.jobs.select(&can_resume) {
             self.apply(io, id, Input::Suspend);
@@ -30,7 +30,7 @@ impl Worker {
 
     /// Starts no more jobs, refuses those that have neither started nor been stored, and ends those that their callers reopen.
     pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
-        self.lifecycle.close();
+        self.shutdown.close();
         self.end_reopenable(io, Streaming::is_reopenable);
         let is_refused =
             |job: &Job| !self.store.holds(job) && matches!(job.state, State::Queued | State::Held);
@@ -73,7 +73,7 @@ impl Worker {
 
     pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
         self.drain(io);
-        self.lifecycle.handle_terminated();
+        self.shutdown.handle_terminated();
         for id in self.hubs.take_all() {
             self.give_up_attempt(io, id);
         }
@@ -87,12 +87,12 @@ impl Worker {
     }
 
     pub(crate) fn wait_idle(&mut self, token: Token) {
-        self.lifecycle.wait_idle(token);
+        self.shutdown.wait_idle(token);
     }
 
     pub(crate) fn notify_idle(&mut self, io: &mut Io) {
-        if self.lifecycle.has_idle_waiters() && self.is_idle() {
-            self.lifecycle.handle_idle(io);
+        if self.shutdown.has_idle_waiters() && self.is_idle() {
+            self.shutdown.handle_idle(io);
         }
     }
 
@@ -100,6 +100,6 @@ impl Worker {
         self.hubs.is_idle()
             && self.store.is_idle()
             && (self.runs.is_empty()
-                || (self.lifecycle.has_terminated() && !self.runs.any_outlives_node()))
+                || (self.shutdown.has_terminated() && !self.runs.any_outlives_node()))
     }
 }

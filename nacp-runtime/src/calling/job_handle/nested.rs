@@ -190,7 +190,7 @@ fn cancel(call: &Call, reason: Undelivered) {
         if call.inbox.status.lock().state == JobState::Ended {
             return [None, None];
         }
-        state.pending.calls.remove(call.id);
+        state.pending.inboxes.remove(call.id);
         state.endpoint.cancel(now, call.id);
         call.inbox.finish(Outcome::Unanswered(reason))
     });

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::io::Io;
 
 #[derive(Debug, Default)]
-pub(super) struct Lifecycle {
+pub(super) struct Shutdown {
     phase: Phase,
     idle_waiters: Vec<Token>,
 }
@@ -22,7 +22,7 @@ enum Phase {
     Abandoned,
 }
 
-impl Lifecycle {
+impl Shutdown {
     pub(super) fn is_serving(&self) -> bool {
         self.phase == Phase::Serving
     }

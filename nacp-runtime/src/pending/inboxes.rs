@@ -11,9 +11,9 @@ use crate::events::observers::notices::Notices;
 use crate::sync::wakes::Wakes;
 
 #[derive(Default)]
-pub(crate) struct Calls(HashMap<CallId, Arc<Inbox>>);
+pub(crate) struct Inboxes(HashMap<CallId, Arc<Inbox>>);
 
-impl Calls {
+impl Inboxes {
     pub(crate) fn insert(&mut self, call: CallId, inbox: &Arc<Inbox>) {
         self.0.insert(call, Arc::clone(inbox));
     }
