@@ -117,7 +117,7 @@ impl Hub {
         }
     }
 
-    /// Ends an attempt of a lost worker, whose suspects have been [weighed](crate::Placement::weigh_suspects).
+    /// Ends an attempt of a lost worker, whose suspects have been [weighed](crate::placement::Placement::weigh_suspects).
     pub(super) fn lose_attempt(&mut self, io: &mut Io, id: JobId, reason: &str) {
         let company = self.placement.attempt(id).and_then(|it| it.company);
         let (cause, reason) = match self.ledger.state(id) {
