@@ -115,14 +115,6 @@ fn run_sweep(new: fn(u64, bool) -> World, rare: &'static [u64], situations: &[&s
     );
 }
 
-/// About one seed in 7,000 reaches this.
-#[test]
-fn a_streams_abort_that_overtakes_its_request_at_a_gateway_is_repeated() {
-    for seed in [11_798, 14_425, 15_215] {
-        World::new(seed, false).run();
-    }
-}
-
 #[test]
 fn a_seed_determines_its_records() {
     let worlds = [World::new, World::with_downloads];
