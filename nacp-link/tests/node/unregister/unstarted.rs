@@ -4,7 +4,13 @@ use super::*;
 
 /// The node has transmitted `N` requests to the hand.
 fn start<const N: usize>() -> (World, Hand, [Token; N], [MessageId; N]) {
-    let mut world = World::with([quiet("b")]);
+    start_with(quiet("b"))
+}
+
+fn start_with<const N: usize>(
+    config: nacp_link::Config,
+) -> (World, Hand, [Token; N], [MessageId; N]) {
+    let mut world = World::with([config]);
     world.node(0).calling().report_evidence();
     let hand = world.native(0, "a");
     let tokens = std::array::from_fn(|n| world.request(0, "a", &format!("q{n}")));
@@ -113,7 +119,9 @@ fn at_the_end_of_the_grace_period_only_what_was_never_transmitted_is_unstarted()
 #[test]
 fn a_successor_proves_nothing_about_what_its_predecessor_was_sent() {
     for change in [Hand::restart, Hand::forget] {
-        let (mut world, old, _, [refused, _]) = start();
+        // By default, such requests would fail instead of being replayed.
+        let replaying = quiet("b").overflow(nacp_link::OverflowPolicy::Strict);
+        let (mut world, old, _, [refused, _]) = start_with(replaying);
         old.hang_up(&mut world);
         world.run();
         let fresh = world.request(0, "a", "q2");
