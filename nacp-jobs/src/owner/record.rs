@@ -1,15 +1,15 @@
 //! The stored form of a job.
 //!
-//! A job is several entries, so that a checkpoint does not rewrite the argument. An entry's key is its [`Field`], the
+//! A job is several entries, so that a checkpoint does not rewrite the argument. An entry's key is its `Field`, the
 //! length of the job's name in four big-endian bytes, the name, the idempotency key, and the byte 0xff with the [scope](super::scope). Values are CBOR.
 //!
 //! Format 1 has no version number, and stores a success as `Argument`, `Result` and `Until`. Format 2 adds keys to
-//! [`Header`] and stores every outcome as `Summary` and `Result`. Both are read; format 2 is written.
+//! `Header` and stores every outcome as `Summary` and `Result`. Both are read; format 2 is written.
 //!
-//! While outcomes from before a restart are retained, the entry [`UPTIME`] holds a [`Boots`]. Stores up to 0.2.1 lack it
-//! and [`Summary::boot`].
+//! While outcomes from before a restart are retained, the entry `UPTIME` holds a [`Boots`]. Stores up to 0.2.1 lack it
+//! and `Summary::boot`.
 //!
-//! An [evicted key](super::evicted) is one entry: [`EVICTED`] and the CBOR [name, scope, hash], with a [`Lifetime`] as its value. Stores
+//! An [evicted key](super::evicted) is one entry: `EVICTED` and the CBOR [name, scope, hash], with a `Lifetime` as its value. Stores
 //! up to 0.2.7 have none, and those releases ignore them.
 
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use nacp_proto::Text;
 
 use super::scope;
 
-/// The retained outcomes of each [share](scope::share). `K` identifies one, and sorts the oldest first.
+/// The retained outcomes of each share. `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
 pub struct Shares<K> {
     count: usize,
