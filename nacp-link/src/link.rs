@@ -11,7 +11,7 @@
 //! | [`liveness`] | heartbeats |
 //! | [`session`] | who the app is, and whether it has lost its state |
 //! | [`drain`] | whether and when it leaves a draining app |
-//! | [`flush`] | how long our unregister waits |
+//! | [`unregister_deadline`] | how long our unregister waits |
 //! | [`memory`] | what the link is charged for |
 //!
 //! A part changes only its own fields, reads the [`Context`], and returns what concerns the others. [`Link`] routes
