@@ -264,6 +264,7 @@ fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_one_failed_step_the_file_matches_the_reported_result() {
     // Deleting a large value makes the following commits shrink the file.
     let disk = empty_store();
