@@ -111,10 +111,13 @@ class Losses:
         self.review()
         # An acceptance may have arrived while the app was sending its queue.
         jobs = [f"{entry.name} ({loss})" for entry, loss in self._suspects if not entry.is_accepted()]
+        unanswered = sum(not entry.acceptance.poll() for entry, _ in self._suspects)
         self._suspects.clear()
         dropped, subscribers = 0, list[str]()
         with contextlib.suppress(Closed):
-            dropped, subscribers = self._node.leftovers()
+            earlier, later, subscribers = self._node.leftovers()
+            # The end of the app releases the unanswered jobs, so the library may count them too.
+            dropped = earlier + max(0, later - unanswered)
         self._node.logs.flush(_LOCAL)
         problems = []
         if count := len(jobs) + dropped:
