@@ -32,8 +32,8 @@ export async function visit(t, url) {
   return page;
 }
 
-export async function visitConsole(t, target) {
-  const { child, line } = await start("console", target, "--no-open");
+export async function visitConsole(t, target, ...options) {
+  const { child, line } = await start("console", target, "--no-open", ...options);
   t.after(() => child.kill("SIGKILL"));
   return visit(t, line);
 }

@@ -186,7 +186,7 @@ test("filters are in the URL's fragment, so that reloading, going back and a lin
   await page.reload();
   for (const each of [page, await visit(t, (await visitConsole(t, target)).url() + hash)]) {
     await lists(each, "#jobs .key", ["k0"]);
-    await lists(each, "#jobs [aria-pressed=true]", ["Queued 2"]);
+    await lists(each, "#jobs [aria-pressed=true]", ["Queued"]);
     assert.deepEqual([await each.getByLabel("Batch", { exact: true }).inputValue(), await each.getByLabel("Find by key").inputValue()], [MARKUP, "k0"]);
   }
   for (const [tab, keys] of [["Queued 2", ["k1", "k0"]], ["All 2", ["k1", "k0"]], ["All 3", ["other0", "k1", "k0"]]]) {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Progress } from "../../nacp-cli/console/progress.mjs";
 import { lists, press, row, shows, visitConsole } from "./browser.js";
+import { abort } from "./console-users.js";
 import { configuredHub, crash, eventually, gateway, hub, member } from "./network.js";
 import { range } from "./scenario.js";
 
@@ -36,12 +37,12 @@ test("at a gateway it shows the workers' jobs, lists workers first, and counts n
   const jobs = range(21).map((n) => link.run("train", {}, { key: `run-${n}` }));
   const page = await visitConsole(t, target);
   await shows(row(page, "run-0"), /running.*on worker/);
-  await shows(page.locator("#jobs .problems"), "Cannot list the jobs of vault: the peer did not admit");
+  await shows(page.locator("#jobs .problems"), /Cannot list the jobs of vault: .*the peer did not admit/);
   await lists(page, '#links .name:not(:has-text("js-"))', ["vault", "worker", "caller", "a-closed-page"]);
   assert.doesNotMatch(await page.locator("#reported").textContent(), /forwarded/);
   await press(page, "Next");
   await lists(page, "#jobs .key", ["run-20"]);
-  await row(page, "run-20").getByRole("button", { name: "Abort" }).dblclick();
+  await abort(row(page, "run-20"));
   await assert.rejects(jobs[20].response(), { kind: "aborted" });
 });
 
@@ -102,8 +103,10 @@ test("screenshots for the documentation", { skip: !process.env.NACP_SCREENSHOTS 
     timezone = "Europe/Berlin"`);
   const link = await (await member(t, undefined, "backend")).connect(target);
   const files = (month, count) => range(count).map((n) => ({ key: `${month}/${n}.csv`, argument: { path: `data/${month}/${n}.csv`, words: 200 } }));
+  const lastStarted = Promise.withResolvers();
   async function* summarize({ path }, { log }) {
     const n = Number(/\d+/.exec(path));
+    if (n === 1401) lastStarted.resolve();
     if (path.includes("june") && n % 37 === 36) throw new Error(`${path}: invalid UTF-8 in line ${n % 90}`);
     log(`reading ${path}\n`);
     for (let done = 1; n >= 1400 && done <= 100; done++) yield await sleep(100 * (n - 1398), { done, total: 100 });
@@ -114,7 +117,7 @@ test("screenshots for the documentation", { skip: !process.env.NACP_SCREENSHOTS 
   await link.enqueue("summarize", { path: "data/board.csv" }, { key: "board.csv", priority: 10, delay: 7_200_000 });
   await link.pauseQueue("export");
   for (const name of ["gpu-1", "gpu-2"]) (await member(t, target, name)).job("summarize", summarize, { atMost: 1 });
-  await eventually(async () => (await link.status("summarize", "june/1401.csv")).progress);
+  await lastStarted.promise;
   const page = await visitConsole(t, target);
   await row(page, "june/1400.csv").getByText("Argument and result").click();
   await row(page, "june/1400.csv").getByText("Attempts and log").click();

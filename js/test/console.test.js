@@ -6,6 +6,7 @@ import { after, before, test } from "node:test";
 import { NApp } from "../nacp.js";
 import { openPage, shows } from "./browser.js";
 import { kill, killAll, start } from "./cli.js";
+import { abort } from "./console-users.js";
 import { FieldApp } from "./field.js";
 import { reservedAddress } from "./port.js";
 
@@ -52,19 +53,12 @@ test("a job shows its progress, is paused, goes on, and is aborted", async () =>
   await shows(job("countdown"), /paused/);
   await job("countdown").getByRole("button", { name: "Resume" }).click();
   await shows(job("countdown"), /running/);
-  // The confirmation expires, so both clicks are in one task of the page.
-  const asked = await job("countdown").getByRole("button", { name: "Abort" }).evaluate((button) => {
-    button.click();
-    const label = button.textContent;
-    button.click();
-    return label;
-  });
-  assert.equal(asked, "Confirm abort");
-  await offer("countdown").locator(".error").waitFor();
+  assert.equal(await abort(job("countdown")), "Confirm abort");
+  await shows(offer("countdown").locator(".error"), "told to end");
   await job("countdown").waitFor({ state: "detached" });
 });
 
-test("ten thousand events between two frames cost one render of 100 rows", async (t) => {
+test("ten thousand events between two frames cost one render of 100 rows and a gap", async (t) => {
   // The default pattern that shows the ticks also matches the flood.
   await page.locator("#events li", { hasText: "clock:tick" }).first().waitFor();
   const app = new NApp("flooder");
@@ -93,7 +87,7 @@ test("ten thousand events between two frames cost one render of 100 rows", async
     await flood.signal(1000);
     await page.waitForFunction((least) => parseInt(document.querySelector("#events .count").textContent) >= least, sent, { polling: 20 });
   }
-  assert.deepEqual(await frames.evaluate(({ release }) => release()), { before: 0, added: [100] });
+  assert.deepEqual(await frames.evaluate(({ release }) => release()), { before: 0, added: [101] });
   assert.doesNotMatch(await page.locator("#events .count").textContent(), /missed/);
 });
 
@@ -142,7 +136,7 @@ test("the page does not freeze a NASDK app by default, and refuses a typed patte
   };
   for (const pattern of ["*:*:*", "*:*:*:*"]) {
     await listen(pattern);
-    assert.match(await other.getByLabel("Pattern").evaluate((input) => input.validationMessage), /would freeze/);
+    assert.match(await other.locator("#events").getByRole("status").textContent(), /would freeze/);
   }
   await listen("a:*:*");
   await shows(other.locator("#events .name"), /^a:b:c$/);

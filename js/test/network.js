@@ -49,6 +49,7 @@ export async function server(t, command, scheme = "ws://") {
     address,
     target: first.line,
     kill: () => kill(child),
+    freeze: () => child.kill("SIGSTOP"),
     restart: async () => ({ child } = await start(...(await command(address)))),
   };
 }

@@ -58,7 +58,7 @@ export class BatchRow {
     });
     ALL_STAGES.forEach((stage, at) => {
       setText(this.#counts[at], `${number(counts[stage])} ${stage}`);
-      Object.assign(this.#counts[at], { hidden: counts[stage] === 0, href: hrefOf({ app, batch: name, stage: stage === "delayed" ? "queued" : stage }) });
+      Object.assign(this.#counts[at], { hidden: counts[stage] === 0, href: hrefOf({ app, batch: name, stage }) });
     });
     setText(this.#lost, lost > 0 ? `${plural(lost, "outcome")} no longer kept, ${number(unsuccessful)} unsuccessful` : "");
     // The hub has no date for a batch whose jobs are all lost.

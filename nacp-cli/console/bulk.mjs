@@ -3,6 +3,7 @@
 
 import { h } from "./dom.mjs";
 import { messageOf, number, plural } from "./format.mjs";
+import { act, read } from "./requests.mjs";
 
 /** @import { JobFilter, JobStage, Link, SelectAction, SelectCounts } from "../../js/nacp.js" */
 
@@ -23,7 +24,7 @@ const ACTIONS = [
 
 export class BulkActions {
   #buttons = ACTIONS.map((action) => h("button", { type: "button", onclick: () => this.#run(action) }, `${action.verb} all…`));
-  #bar = h("div", { className: "filters", hidden: true }, h("span", { className: "soft small" }, "Jobs that match the filter:"), ...this.#buttons);
+  #bar = h("fieldset", { className: "filters action", hidden: true }, h("span", { className: "soft small" }, "Jobs that match the filter:"), ...this.#buttons);
   #outcome = h("p", { className: "outcome", role: "status" });
   element = h("div", { className: "bulk" }, this.#bar, this.#outcome);
   /** @type {{ hub: Link, filter: JobFilter } | undefined} What the list shows. */
@@ -43,7 +44,7 @@ export class BulkActions {
   show(hub, filter) {
     this.#selection = hub && { hub, filter };
     this.#bar.hidden = !hub;
-    ACTIONS.forEach((action, at) => Object.assign(this.#buttons[at], { hidden: stagesOf(action, filter).length === 0, disabled: this.#isBusy }));
+    ACTIONS.forEach((action, at) => Object.assign(this.#buttons[at], { hidden: stagesOf(action, filter).length === 0, disabled: false }));
   }
 
   /** Disables the actions until the list shows the new filter. */
@@ -59,23 +60,30 @@ export class BulkActions {
     const filter = Object.fromEntries(Object.entries({ ...shown, stages: stagesOf(action, shown) }).filter(([, value]) => value !== undefined));
     const apply = await confirm(hub, filter, action);
     if (!apply) return;
-    this.reset();
-    this.#isBusy = true;
-    await this.#apply(apply, action);
-    this.#isBusy = false;
+    this.#setBusy(true);
+    await this.#apply(hub, apply, action);
+    this.#setBusy(false);
     this.#onchange();
   }
 
+  /** @param {boolean} isBusy */
+  #setBusy(isBusy) {
+    this.#isBusy = isBusy;
+    // Unlike `disabled`, this keeps the focus.
+    for (const button of this.#buttons) button.ariaDisabled = String(isBusy);
+  }
+
   /**
+   * @param {Link} hub
    * @param {NonNullable<SelectCounts["confirm"]>} apply
    * @param {Action} action
    */
-  async #apply(apply, { done }) {
+  async #apply(hub, apply, { done }) {
     let applied = 0;
     const progress = () => this.#report(`${done} ${plural(applied, "job")} so far…`);
     progress();
     try {
-      const counts = await apply({ onprogress: (counts) => (({ applied } = counts), progress()) });
+      const counts = await act(hub, ({ signal }) => apply({ signal, onprogress: (counts) => (({ applied } = counts), progress()) }));
       this.#report(`${done} ${plural(counts.applied, "job")}. ${describeRest(counts)}`.trim(), counts.denied > 0);
     } catch (error) {
       // The hub may have committed a step whose response was lost.
@@ -114,17 +122,23 @@ async function confirm(hub, filter, { action, verb, effect }) {
   const closed = new AbortController();
   /** @type {SelectCounts["confirm"]} */
   let apply;
-  hub.select(filter, action, { dryRun: true, signal: closed.signal }).then((counts) => {
+  const closing = new Promise((resolve) => (dialog.onclose = resolve));
+  // A count is good only for the connection on which it was made.
+  read(hub, async ({ signal }) => {
+    const counts = await hub.select(filter, action, { dryRun: true, signal: AbortSignal.any([signal, closed.signal]) });
     const hasEffect = counts.applied > 0 || Boolean(counts.shared);
     apply = counts.confirm;
     title.textContent = hasEffect ? `${verb} ${plural(counts.applied, "job")}?` : `No job to ${action}`;
     note.textContent = apply ? describeRest(counts) : "This hub cannot restrict an action to the jobs that it has counted. Upgrade it, or use nacp-cli with --yes.";
     proceed.disabled = !hasEffect || !apply;
-  }, (error) => {
+    await Promise.race([closing, new Promise((resolve) => (signal.onabort = resolve))]);
+    signal.throwIfAborted();
+  }).catch((error) => {
     title.textContent = "Cannot count the jobs";
     note.textContent = messageOf(error);
+    proceed.disabled = true;
   });
-  await new Promise((resolve) => (dialog.onclose = resolve));
+  await closing;
   closed.abort();
   dialog.remove();
   return dialog.returnValue === "confirmed" ? apply : undefined;

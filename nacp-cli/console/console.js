@@ -1,29 +1,25 @@
 // What a running app looks like to its owner. It talks to the app itself: `nacp-cli console` only passes the bytes on.
 
-import { h } from "./dom.mjs";
-import { defaultPatterns, missedLabel } from "./events.mjs";
-import { age, number } from "./format.mjs";
+import { ignoreRepeats } from "./actions.mjs";
+import { CallList } from "./calls.mjs";
+import { Connection } from "./connection.mjs";
+import { h, setChildren } from "./dom.mjs";
+import { EventPanel } from "./events.mjs";
+import { age, millis, number } from "./format.mjs";
 import { HubPanels } from "./hub-panels.mjs";
 import { JobPanel } from "./job-panel.mjs";
 import { JobSource } from "./job-source.mjs";
 import { parse, parseNumber, print as shown } from "./json.mjs";
-import { NApp } from "../../js/nacp.js";
-import { triggersItself } from "../../js/src/base/stream.js";
+import { Panel } from "./panel.mjs";
+import { isRefusal, read, stayConnected } from "./requests.mjs";
 import { MAX_ROWS, sortLinks } from "./workers.mjs";
 
 /** Milliseconds from one look at links and jobs to the next, and how many looks a plot has: five minutes. */
 const LOOK = 1000;
 const LOOKS = 300;
-/** Events on the page, and those that one picture adds at most. */
-const MAX_EVENTS = 500;
-const MAX_NEW = 100;
 
 const about = await (await fetch("about.json")).json();
 const $ = (selector, from = document) => from.querySelector(selector);
-
-function millis(time) {
-  return time === undefined ? "–" : `${time < 10 ? time.toFixed(2) : time.toFixed(0)} ms`;
-}
 
 function count(section, text) {
   $(`#${section} .count`).textContent = text;
@@ -31,50 +27,19 @@ function count(section, text) {
 
 // The link to the app.
 
-const app = new NApp(about.own ?? undefined, { auth: about.auth, heartbeatInterval: 10 * LOOK, connectTimeout: 5000 });
+const connection = new Connection(about);
+const { app } = connection;
 const own = app.app;
-const address = new URL("nacp", location.href.replace(/^http/, "ws")).href;
-let lostSince;
-let roundTrip;
-
-function tellState(link) {
-  const state = $("#state");
-  lostSince = link.state === "online" ? undefined : (lostSince ?? Date.now());
-  state.dataset.state = link.state;
-  state.textContent =
-    link.state === "online" ? `online, ${millis(roundTrip)}` : `offline for ${age(Date.now() - lostSince)}, reconnecting`;
-  document.title = `${link.app} – NACP console`;
-}
-
-async function connect() {
-  $("#where").textContent = about.target;
-  for (;;) {
-    try {
-      return await app.connect(about.app ? `${about.app}@${address}` : address);
-    } catch (error) {
-      const { failure } = await (await fetch("about.json")).json().catch(() => ({}));
-      $("#state").textContent = failure ?? error.message;
-    }
-  }
-}
-
-const link = await connect();
-$("#app").textContent = link.app;
-link.onstate = () => {
-  tellState(link);
-  if (link.state === "online") look();
-};
-
-// Whoever goes says so, and is not waited for.
-addEventListener("pagehide", () => {
-  app.close();
-  // `close` would first wait for the apps behind a gateway, and a closing page cannot wait.
-  if (link.isGateway) link.disconnect();
-});
+const connecting = setInterval(() => connection.check(), LOOK);
+const link = await connection.open();
+clearInterval(connecting);
 
 // Links, with the round trips of the last minutes.
 
 const histories = new Map();
+const [linksPanel, reportedPanel] = [new Panel("links"), new Panel("reported")];
+/** The app's refusal to list its links, and the declaration of that session. It counts and logs each refusal, so it is not asked again. */
+let refusal;
 
 function plot(history) {
   const most = Math.max(...history.map((time) => time ?? 0), 0.001);
@@ -96,7 +61,7 @@ function showLinks(all) {
   for (const known of histories.keys()) if (!links.some(({ app }) => app === known)) histories.delete(known);
   for (const { app, state, roundTripMs } of links) {
     const history = histories.get(app) ?? [];
-    history.push(app === own ? roundTrip : state === "online" ? roundTripMs : undefined);
+    history.push(app === own ? connection.roundTrip : state === "online" ? roundTripMs : undefined);
     histories.set(app, history.slice(-LOOKS));
   }
   const rows = links.map((other) => {
@@ -113,7 +78,7 @@ function showLinks(all) {
       h("span", { className: "now" }, millis(history.at(-1))));
   });
   $("#links .rows").replaceChildren(...rows);
-  count("links", all.length > links.length ? `${links.length} of ${number(all.length)}` : all.length);
+  count("links", all.length > links.length ? `${links.length} of ${number(all.length)}` : all.length || "");
 }
 
 function showReported(reported) {
@@ -125,12 +90,32 @@ function showReported(reported) {
   $("#reported .rows").replaceChildren(...rows);
 }
 
+async function askForLinks(options) {
+  const { decl } = link;
+  if (refusal?.decl === decl) return undefined;
+  return link.request("NApp.links", null, options).catch((error) => {
+    if (!isRefusal(error)) throw error;
+    refusal = { decl, reason: error.reason };
+  });
+}
+
+async function lookAtLinks() {
+  const node = await read(link, askForLinks).catch(() => null);
+  if (node === null) return [linksPanel, reportedPanel].forEach((panel) => panel.markStale());
+  showLinks(node?.links ?? []);
+  showReported(node?.reported ?? {});
+  reportedPanel.element.hidden = !node;
+  for (const panel of [linksPanel, reportedPanel]) panel.markCurrent();
+  // A hub or a gateway requires the same permission for its links and its events.
+  events.start(!node && refusal.reason === "forbidden");
+}
+
 // Jobs.
 
 let workers = new Set();
 const source = new JobSource(app, link);
 const panels = new HubPanels(() => jobs.refresh());
-const jobs = new JobPanel($("#jobs"), source, (page, filter) => {
+const jobs = new JobPanel(source, (page, filter) => {
   workers = new Set([...source.workers, ...(page.queues ?? []).flatMap((queue) => queue.workers.map(({ app }) => app))]);
   panels.show(page, filter.app);
 });
@@ -179,153 +164,70 @@ function inputs(schema) {
 function offer({ name, description, argument }, isJob) {
   const { elements, read } = inputs(argument && parse(argument));
   const key = h("input", { autocomplete: "off" });
-  const result = h("pre", { role: "status" });
+  const calls = new CallList();
   const form = h("form", {},
     ...elements.filter(Boolean),
     isJob && h("label", {}, "Idempotency key: a keyed job continues when this page is closed", key),
-    h("div", {}, h("button", {}, isJob ? "Run" : "Call")),
-    result);
-  form.onsubmit = async (event) => {
+    h("div", {}, h("button", { className: "action" }, isJob ? "Run" : "Call")),
+    calls.element);
+  form.onsubmit = (event) => {
     event.preventDefault();
-    const began = performance.now();
-    const tell = (text, isError) => {
-      result.textContent = text;
-      result.classList.toggle("error", isError);
-    };
-    try {
-      const argument = read();
-      tell("…", false);
-      const answer = isJob ? await run(name, argument, key.value, tell) : await link.request(name, argument, { headers: TYPED });
-      tell(`${shown(answer, 1)}\n${millis(performance.now() - began)}`, false);
-    } catch (error) {
-      tell(error.message, true);
-    }
+    calls.start(() => ({ argument: read(), key: key.value || undefined }), (input, onprogress) => {
+      const outcome = isJob ? run(name, input, onprogress) : link.request(name, input.argument, { headers: TYPED });
+      return input.key ? outcome : stayConnected(outcome);
+    });
   };
   const kind = h("span", { className: "soft" }, ` ${isJob ? "job" : "ability"}${!description || description === name ? "" : ` · ${description}`}`);
   return h("details", { data: { name } }, h("summary", {}, h("span", { className: "name" }, name), kind), form);
 }
 
-async function run(name, argument, key, tell) {
-  const job = link.run(name, argument, { key: key || undefined, headers: TYPED });
+async function run(name, { argument, key }, onprogress) {
+  const job = link.run(name, argument, { key, headers: TYPED });
   jobs.refresh();
-  for await (const report of job) tell(shown(report), false);
+  for await (const report of job) onprogress(report);
   return job.response();
 }
 
-let offered;
+const offersPanel = new Panel("offers");
+/** The form of each handler by its declaration, so that a change to another one leaves its input and its calls. */
+let offered = new Map();
 
-async function showOffers() {
-  const decl = await link.introduce().catch(() => link.decl);
-  const told = shown(decl);
-  if (told === offered) return;
-  offered = told;
-  const offers = [...decl.abilities.map((entry) => offer(entry, false)), ...decl.events.map((entry) => offer(entry, true))];
-  $("#offers .rows").replaceChildren(...offers);
-  count("offers", offers.length || "");
+async function lookAtOffers() {
+  const decl = await read(link, (options) => link.introduce(options)).catch((error) => isRefusal(error) && link.decl);
+  if (!decl) return offersPanel.markStale();
+  const entries = [...decl.abilities.map((entry) => [entry, false]), ...decl.events.map((entry) => [entry, true])];
+  offered = new Map(entries.map((entry) => [shown(entry), offered.get(shown(entry)) ?? offer(...entry)]));
+  setChildren($("#offers .rows"), [...offered.values()]);
+  count("offers", offered.size || "");
+  offersPanel.markCurrent();
 }
 
-// Events, as fast as they come.
+// One look after another. Each fails at once while the link is not online, which marks its panel as stale.
 
-const events = { fresh: [], total: 0, before: 0, isHeld: false, subscriptions: [], pattern: "", isForNative: false };
+const events = new EventPanel(link);
+const looking = new Set();
 
-async function listen(pattern) {
-  events.isForNative = link.isNative;
-  if (!link.isNative && triggersItself(pattern)) {
-    throw new Error("This pattern would freeze a NASDK app. Name its first segment, as in clock:*:*.");
-  }
-  $("#events form").pattern.placeholder = link.isNative ? "all events" : "names of one or two segments";
-  events.pattern = pattern;
-  for (const subscription of events.subscriptions.splice(0)) subscription.unsubscribe();
-  const patterns = pattern ? [pattern] : defaultPatterns(link.isNative);
-  const refusals = await Promise.all(patterns.map((wanted) => hear(wanted).then(() => undefined, (error) => error)));
-  // Of all names, it is enough to hear some.
-  if (refusals.every(Boolean)) throw refusals[0];
-}
-
-async function hear(pattern) {
-  const subscription = await link.subscribe(pattern);
-  events.subscriptions.push(subscription);
-  const read = async () => {
-    for await (const event of subscription) {
-      events.total += 1;
-      events.fresh.push({ ...event, time: new Date() });
-      if (events.fresh.length === 1) requestAnimationFrame(showEvents);
-      if (events.fresh.length > MAX_NEW) events.fresh.shift();
-    }
-  };
-  read();
-}
-
-function showEvents() {
-  const fresh = events.fresh.splice(0);
-  if (events.isHeld) return;
-  const rows = fresh.reverse().map(({ name, payload, time }) =>
-    h("li", {},
-      h("time", { className: "soft" }, time.toLocaleTimeString("en-GB")),
-      h("span", { className: "name" }, name),
-      h("span", { title: shown(payload, 1) }, shown(payload))));
-  const list = $("#events .rows");
-  list.prepend(...rows);
-  while (list.children.length > MAX_EVENTS) list.lastChild.remove();
-}
-
-function showRate() {
-  const rate = events.total - events.before;
-  events.before = events.total;
-  if (events.total > 0) count("events", `${events.total}, ${rate}/s${missedLabel(events.subscriptions)}`);
-}
-
-function listenTo(pattern) {
-  const input = $("#events form").pattern;
-  const told = (message) => {
-    input.setCustomValidity(message);
-    if (message) input.reportValidity();
-  };
-  listen(pattern).then(() => told(""), ({ message }) => told(message));
-}
-
-$("#events form").onsubmit = (event) => {
-  event.preventDefault();
-  listenTo(event.target.pattern.value.trim());
-};
-
-// A form with a validation message cannot be submitted.
-$("#events form").pattern.oninput = ({ target }) => target.setCustomValidity("");
-
-$("#events [name=hold]").onclick = ({ target }) => {
-  events.isHeld = !events.isHeld;
-  target.ariaPressed = String(events.isHeld);
-};
-
-// One look after another.
-
-let isLooking = false;
-
-async function look() {
-  if (isLooking || link.state !== "online") return;
-  isLooking = true;
-  const ask = (name) => link.request(name, null, { timeout: 5000 }).catch(() => undefined);
-  try {
-    const began = performance.now();
-    if (await ask("NApp.heartbeat")) roundTrip = performance.now() - began;
-    jobs.poll();
-    const [node] = await Promise.all([ask("NApp.links"), showOffers()]);
-    if (node) {
-      showLinks(node.links);
-      showReported(node.reported);
-    }
-  } finally {
-    isLooking = false;
+function look() {
+  jobs.poll();
+  for (const task of [lookAtConnection, lookAtLinks, lookAtOffers]) {
+    if (looking.has(task)) continue;
+    looking.add(task);
+    task().finally(() => looking.delete(task));
   }
 }
 
+async function lookAtConnection() {
+  await connection.check();
+  events.showConnection(connection.roundTrip !== undefined);
+}
+
+app.onlink = (changed) => {
+  if (changed === link || changed.state !== "online") jobs.refresh();
+  if (changed === link) look();
+};
+ignoreRepeats();
 setInterval(() => {
-  tellState(link);
-  showRate();
-  // The patterns that suit a native app can harm a NASDK app that has replaced it.
-  if (link.state === "online" && events.isForNative && !link.isNative) listenTo(events.pattern);
+  events.showRate();
   look();
 }, LOOK);
-tellState(link);
 look();
-listenTo("");

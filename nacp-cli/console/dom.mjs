@@ -25,13 +25,18 @@ export function setText(element, text) {
 }
 
 /**
- * Like `replaceChildren`, but leaves the elements that stay attached.
+ * Like `replaceChildren`, but leaves the elements that stay attached. A move would take an element's focus and reset what is scrolled
+ * in it, so the others are moved around one that has the focus or is open.
  * @param {Element} parent
  * @param {Element[]} children
  */
 export function setChildren(parent, children) {
   for (const child of Array.from(parent.children)) if (!children.includes(child)) child.remove();
-  children.forEach((child, at) => child === parent.children[at] || parent.insertBefore(child, parent.children[at] ?? null));
+  children.forEach((child, at) => {
+    const mustStay = child.parentNode === parent && (child.contains(document.activeElement) || child.querySelector("[open]"));
+    if (mustStay) while (parent.children[at] !== child) parent.children[at].remove();
+    else if (parent.children[at] !== child) parent.insertBefore(child, parent.children[at] ?? null);
+  });
 }
 
 /**

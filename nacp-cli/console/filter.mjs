@@ -2,14 +2,25 @@
 // The filter of the job list, which is kept in the URL's fragment. A fragment is never sent to a server, and it can be shared
 // without the path, which holds the console's secret.
 
+import { ALL_STAGES } from "./job-source.mjs";
+
 /** @typedef {{ stage?: string, app?: string, name?: string, batch?: string, key?: string }} Filter */
 
 const FIELDS = /** @type {const} */ (["stage", "app", "name", "batch", "key"]);
 
-/** @returns {Filter} */
+/** Returns the filter of the current URL, and a description of each part of the fragment that it has to ignore. */
 export function readFilter() {
-  const parameters = new URLSearchParams(location.hash.slice(1));
-  return Object.fromEntries(FIELDS.map((field) => [field, parameters.get(field) || undefined]));
+  /** @type {Filter} */
+  const filter = {};
+  const problems = [];
+  for (const [name, given] of Array.from(new URLSearchParams(location.hash.slice(1)))) {
+    const field = FIELDS.find((known) => known === name);
+    const value = field === "stage" ? given.trim().toLowerCase() : given;
+    if (!field) problems.push(`The URL's filter "${name}" is ignored: use ${FIELDS.join(", ")}.`);
+    else if (field === "stage" && value && !ALL_STAGES.some((stage) => stage === value)) problems.push(`The URL's stage "${given}" is ignored: use ${ALL_STAGES.join(", ")}.`);
+    else if (value) filter[field] = value;
+  }
+  return { filter, problems };
 }
 
 /**
@@ -27,8 +38,8 @@ export function hrefOf(filter) {
  * @param {Filter} filter
  */
 export function writeFilter(filter) {
-  const current = readFilter();
-  if (hrefOf(filter) === hrefOf(current)) return;
+  const { filter: current, problems } = readFilter();
+  if (hrefOf(filter) === hrefOf(current) && problems.length === 0) return;
   const isTyping = filter.key && current.key && filter.key !== current.key;
   history[isTyping ? "replaceState" : "pushState"](null, "", hrefOf(filter));
 }

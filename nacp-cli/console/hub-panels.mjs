@@ -4,6 +4,7 @@
 import { BatchRow, groupBatches } from "./batch-list.mjs";
 import { h, setChildren, setText } from "./dom.mjs";
 import { age, date, number, plural } from "./format.mjs";
+import { Panel } from "./panel.mjs";
 import { MAX_ROWS, QueueRow } from "./workers.mjs";
 
 /** @import { ScheduleInfo } from "../../js/nacp.js" */
@@ -13,8 +14,10 @@ export class HubPanels {
   #batches = new Section("batches", () => new BatchRow());
   #queues;
   #schedules = new Section("schedules", () => new ScheduleRow());
+  /** @type {string | undefined} The filter's app when the sections were last filled. */
+  #app;
 
-  /** @param {() => void} onchange Called after the user has paused or resumed a queue. */
+  /** @param {() => Promise<void>} onchange Called after the user has paused or resumed a queue. */
   constructor(onchange) {
     this.#queues = new Section("workers", () => new QueueRow(onchange), Infinity);
   }
@@ -23,7 +26,9 @@ export class HubPanels {
    * @param {Page} page
    * @param {string} [app] The app that the list is filtered by.
    */
-  show({ queues = [], batches = [], hub }, app) {
+  show({ queues = [], batches = [], hub, isUnavailable }, app) {
+    if (isUnavailable && app === this.#app) return [this.#batches, this.#queues, this.#schedules].forEach((section) => section.markStale());
+    this.#app = app;
     const schedules = queues.flatMap(({ name, schedules = [] }) => schedules.map((schedule) => ({ ...schedule, name: schedule.id, job: name })));
     const workers = new Set(queues.flatMap((queue) => queue.workers.map(({ app }) => app)));
     this.#batches.show(groupBatches(batches, app));
@@ -36,10 +41,9 @@ export class HubPanels {
  * A section of the page, which is hidden while it is empty. Its rows are updated in place, so that they keep the focus.
  * @template {{ name: string }} Item
  */
-class Section {
+class Section extends Panel {
   /** @type {Map<string, { element: Element, show(item: Item): void }>} */
   #rows = new Map();
-  #element;
   #create;
   #maxRows;
 
@@ -48,7 +52,7 @@ class Section {
    * @param {() => { element: Element, show(item: Item): void }} create
    */
   constructor(id, create, maxRows = MAX_ROWS) {
-    this.#element = /** @type {HTMLElement} */ (document.getElementById(id));
+    super(id);
     this.#create = create;
     this.#maxRows = maxRows;
   }
@@ -64,10 +68,11 @@ class Section {
       row.show(item);
       return [item.name, row];
     }));
-    const [counter, list] = Array.from(this.#element.querySelectorAll(".count, .rows"));
+    const [counter, list] = Array.from(this.element.querySelectorAll(".count, .rows"));
     setChildren(list, Array.from(this.#rows.values(), ({ element }) => element));
     setText(counter, count ?? (shown.length < items.length ? `${shown.length} of ${number(items.length)}` : String(items.length)));
-    this.#element.hidden = items.length === 0;
+    this.element.hidden = items.length === 0;
+    this.markCurrent();
   }
 }
 

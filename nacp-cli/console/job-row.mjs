@@ -1,15 +1,17 @@
 // @ts-check
 // One job in the list. A row is updated in place, so that its buttons keep the focus.
 
+import { RowActions } from "./actions.mjs";
 import { h, setText } from "./dom.mjs";
 import { hrefOf } from "./filter.mjs";
-import { age, date, messageOf, number } from "./format.mjs";
-import { TIMEOUT } from "./job-source.mjs";
+import { age, date, messageOf, number, stripEscapes } from "./format.mjs";
 import { JobValues } from "./job-values.mjs";
 import { print } from "./json.mjs";
 import { Progress } from "./progress.mjs";
+import { read } from "./requests.mjs";
 
 /** @typedef {import("./job-source.mjs").Job} Job */
+/** @import { Options } from "./requests.mjs" */
 
 /** Milliseconds in which an abort must be confirmed. */
 const CONFIRM_WITHIN = 3000;
@@ -30,6 +32,7 @@ export class JobRow {
   #state = h("span");
   #reason = h("span", { className: "reason small" });
   #summary = h("span");
+  #eta = h("span", { className: "eta" });
   #options = h("div", { className: "tags" });
   /** What `#options` shows, whose links must stay attached while that is unchanged. */
   #shownOptions = "";
@@ -37,40 +40,55 @@ export class JobRow {
   #bar = h("progress", { max: 1 });
   #update = h("code", { className: "soft" });
   #failure = h("div", { className: "error" });
-  #alert = h("div", { className: "error", role: "alert" });
   #attempts = h("pre", { ariaLabel: "Attempts" });
   #log = h("pre", { className: "log", role: "log", tabIndex: 0 });
   /** The unfinished line at the end of the log. */
   #redrawn = document.createTextNode("");
   #details = h("details", { ontoggle: () => this.#followLog() }, h("summary", {}, "Attempts and log"), this.#attempts, this.#log);
-  #pause = this.#button("Pause", (job) => control(job, "pause"));
-  #resume = this.#button("Resume", (job) => control(job, "resume"));
-  #abort = this.#button("Abort", (job) => control(job, "abort"), "Confirm abort");
-  #retry = this.#button("Retry", (job) => job.link.retry(job));
-  #prioritize = h("button", { type: "button", onclick: () => this.#editPriority(Boolean(this.#priorityForm.hidden)) }, "Priority");
+  /** One button for both directions, so that it keeps the focus. */
+  #pause = this.#button("Pause", () => this.#control(this.#pause, this.#job.stage === "paused" ? "resume" : "pause"));
+  #abort = this.#button("Abort", () => this.#confirmAbort());
+  /** @type {ReturnType<typeof setTimeout> | undefined} Set while an abort waits for its confirmation. */
+  #confirmation;
+  #retry = this.#button("Retry", () => this.#run(this.#retry, (job, options) => job.link.retry(job, options)));
+  #prioritize = this.#button("Priority", () => this.#editPriority(Boolean(this.#priorityForm.hidden)));
+  #setPriority = h("button", { className: "action" }, "Set");
   #priority = h("input", { type: "number", required: true, min: -(2 ** 31), max: 2 ** 31 - 1 });
   #priorityForm = h("form", { className: "priority", hidden: true, onsubmit: (/** @type {Event} */ event) => this.#savePriority(event) },
-    h("label", {}, "New priority ", this.#priority), h("button", {}, "Set"), h("span", { className: "soft" }, "Higher starts first."));
+    h("label", {}, "New priority ", this.#priority), this.#setPriority, h("span", { className: "soft" }, "Higher starts first."));
   #progress = new Progress();
   #logOffset = 0;
+  /** The start of an escape sequence at the end of the log. */
+  #logRest = "";
   #isReadingLog = false;
   #job;
-  #onchange;
+  #actions;
 
   /**
    * @param {Job} job
-   * @param {() => void} onchange Called after the user has acted on the job.
+   * @param {() => Promise<void>} onchange Called after the user has acted on the job.
    */
   constructor(job, onchange) {
     this.#job = job;
-    this.#onchange = onchange;
+    this.#actions = new RowActions(onchange);
     this.#bar.ariaLabel = `progress of ${job.name}`;
-    this.element = h("li", {},
+    this.element = h("li", { tabIndex: -1 },
       h("div", { className: "head" },
         h("span", { className: "name" }, job.name), h("span", { className: "key" }, job.key ?? ""), this.#state, this.#reason,
-        h("span", { className: "buttons" }, this.#prioritize, this.#pause, this.#resume, this.#abort, this.#retry)),
-      h("div", { className: "soft" }, this.#summary), this.#options, this.#priorityForm, this.#bar, this.#update, this.#failure, this.#alert,
+        h("span", { className: "buttons" }, this.#prioritize, this.#pause, this.#abort, this.#retry)),
+      h("div", { className: "soft" }, this.#summary, this.#eta),
+      this.#options, this.#priorityForm, this.#bar, this.#update, this.#failure, this.#actions.alert,
       h("div", { className: "more" }, this.#values.element, this.#details));
+  }
+
+  get job() {
+    return this.#job;
+  }
+
+  /** Whether the user has opened the row, reached it by keyboard, or points at its buttons. */
+  get isInUse() {
+    const selector = ":focus-visible, :has(:focus-visible, [open], .priority:not([hidden]), .buttons:hover)";
+    return this.#confirmation !== undefined || this.element.matches(selector);
   }
 
   /**
@@ -81,27 +99,56 @@ export class JobRow {
     const { stage, attempts, waitReason = "" } = (this.#job = job);
     const canRetry = stage === "failed" || stage === "aborted";
     const isFinished = canRetry || stage === "succeeded";
-    const { fraction, eta } = this.#progress.observe(job.progress, stage === "running", performance.now());
-    this.#state.dataset.state = stage;
-    setText(this.#state, job.quarantined ? "quarantined" : stage);
-    setText(this.#reason, WAIT_REASONS.get(waitReason) ?? waitReason);
-    this.#reason.hidden = !waitReason;
-    setText(this.#summary, summarize(job, eta));
+    const { fraction, eta } = this.#progress.observe(job.progress, stage === "running" && !waitReason, performance.now());
+    this.#showState(stage, job.quarantined ? "quarantined" : stage, WAIT_REASONS.get(waitReason) ?? waitReason, eta);
+    setText(this.#summary, summarize(job));
     setText(this.#update, job.progress === undefined || isFinished ? "" : print(job.progress));
-    setText(this.#failure, job.quarantined ?? job.error ?? "");
-    setText(this.#attempts, attempts.map(describeAttempt).join("\n"));
+    setText(this.#failure, stripEscapes(job.quarantined ?? job.error ?? "").text);
+    setText(this.#attempts, stripEscapes(attempts.map(describeAttempt).join("\n")).text);
     this.#bar.hidden = fraction === undefined || isFinished;
     this.#bar.value = fraction ?? 0;
-    this.#pause.hidden = isFinished || stage === "paused";
-    this.#resume.hidden = stage !== "paused";
-    this.#abort.hidden = isFinished;
-    this.#retry.hidden = !canRetry;
-    this.#prioritize.hidden = !job.hasHistory || isFinished || stage === "running";
+    setText(this.#pause, stage === "paused" ? "Resume" : "Pause");
+    this.#setHidden(this.#pause, isFinished);
+    this.#setHidden(this.#abort, isFinished);
+    this.#setHidden(this.#retry, !canRetry);
+    this.#setHidden(this.#prioritize, !job.hasHistory || isFinished || stage === "running");
     if (this.#prioritize.hidden) this.#editPriority(false);
     this.#details.hidden = attempts.length === 0;
     this.#showOptions(job, app);
     this.#values.show(job);
     this.#followLog();
+  }
+
+  /** Shows that the job has ended at a worker or has been deleted, or that its app cannot be read. */
+  showUnlisted() {
+    this.#showState("unlisted", "no longer listed", "");
+    for (const element of [this.#pause, this.#abort, this.#retry, this.#prioritize, this.#bar]) this.#setHidden(element, true);
+    this.#editPriority(false);
+  }
+
+  /**
+   * @param {string} state
+   * @param {string} label
+   * @param {string} reason
+   * @param {number} [eta]
+   */
+  #showState(state, label, reason, eta) {
+    this.#state.dataset.state = state;
+    setText(this.#state, label);
+    setText(this.#reason, reason);
+    this.#reason.hidden = !reason;
+    setText(this.#eta, eta ? ` · ETA ${age(eta)}` : "");
+    this.#actions.observe(`${state} ${this.#job.finishedAt}`);
+  }
+
+  /**
+   * The row takes the focus of an element that is hidden. Another button would get a key that was not meant for it.
+   * @param {HTMLElement} element
+   * @param {boolean} isHidden
+   */
+  #setHidden(element, isHidden) {
+    if (isHidden && element.contains(document.activeElement)) this.element.focus({ preventScroll: true });
+    element.hidden = isHidden;
   }
 
   /**
@@ -121,7 +168,7 @@ export class JobRow {
 
   /** @param {boolean} isOpen */
   #editPriority(isOpen) {
-    this.#priorityForm.hidden = !isOpen;
+    this.#setHidden(this.#priorityForm, !isOpen);
     this.#prioritize.ariaExpanded = String(isOpen);
     if (!isOpen) return;
     this.#priority.value = String(this.#job.priority ?? 0);
@@ -132,24 +179,23 @@ export class JobRow {
   /** @param {Event} event */
   async #savePriority(event) {
     event.preventDefault();
-    const error = await prioritize(this.#job, this.#priority.valueAsNumber).then(() => "", messageOf);
-    this.#alert.textContent = error;
-    if (!error) this.#editPriority(false);
-    this.#onchange();
+    if (await this.#run(this.#setPriority, (job, options) => prioritize(job, this.#priority.valueAsNumber, options))) this.#editPriority(false);
   }
 
   async #followLog() {
     if (!this.#details.open || this.#isReadingLog) return;
     this.#isReadingLog = true;
-    const log = this.#log;
+    const [log, job] = [this.#log, this.#job];
     try {
-      const { text, start, end, redrawn } = await this.#job.link.log(this.#job, { offset: this.#logOffset, ...TIMEOUT });
+      const { text, start, end, redrawn } = await read(job.link, (options) => job.link.log(job, { ...options, offset: this.#logOffset }));
       const isAtEnd = log.scrollTop + log.clientHeight >= log.scrollHeight - 1;
       this.#redrawn.remove();
       if (start > this.#logOffset) log.append(`[${number(start - this.#logOffset)} bytes were dropped]\n`);
-      if (text) log.append(text);
+      const plain = stripEscapes((start > this.#logOffset ? "" : this.#logRest) + text);
+      this.#logRest = plain.rest;
+      if (plain.text) log.append(plain.text);
       while ((log.textContent ?? "").length > MAX_LOG_LENGTH) log.firstChild?.remove();
-      this.#redrawn.data = redrawn ?? "";
+      this.#redrawn.data = stripEscapes(plain.rest + (redrawn ?? "")).text;
       log.append(this.#redrawn);
       if (isAtEnd) log.scrollTop = log.scrollHeight;
       this.#logOffset = end;
@@ -162,23 +208,41 @@ export class JobRow {
 
   /**
    * @param {string} label
-   * @param {(job: Job) => Promise<unknown>} act
-   * @param {string} [confirmation] The label for a required second click.
+   * @param {() => void} onclick
+   * @returns {HTMLButtonElement}
    */
-  #button(label, act, confirmation) {
-    const button = h("button", { type: "button" }, label);
-    button.onclick = async () => {
-      if (confirmation && button.textContent === label) {
-        button.textContent = confirmation;
-        setTimeout(() => (button.textContent = label), CONFIRM_WITHIN);
-        return;
-      }
-      button.disabled = true;
-      this.#alert.textContent = await act(this.#job).then(() => "", messageOf);
-      button.disabled = false;
-      this.#onchange();
-    };
-    return button;
+  #button(label, onclick) {
+    return h("button", { type: "button", className: "action", onclick }, label);
+  }
+
+  /** The first click asks, and the second aborts. */
+  #confirmAbort() {
+    const isConfirmed = this.#confirmation !== undefined;
+    this.#askToAbort(!isConfirmed);
+    if (isConfirmed) this.#control(this.#abort, "abort");
+  }
+
+  /** @param {boolean} isAsking */
+  #askToAbort(isAsking) {
+    clearTimeout(this.#confirmation);
+    this.#confirmation = isAsking ? setTimeout(() => this.#askToAbort(false), CONFIRM_WITHIN) : undefined;
+    setText(this.#abort, isAsking ? "Confirm abort" : "Abort");
+  }
+
+  /**
+   * @param {HTMLButtonElement} button
+   * @param {"pause" | "resume" | "abort"} action
+   */
+  #control(button, action) {
+    this.#run(button, (job, options) => control(job, action, options));
+  }
+
+  /**
+   * @param {HTMLButtonElement} button
+   * @param {(job: Job, options: Options) => Promise<unknown>} send
+   */
+  #run(button, send) {
+    return this.#actions.run(button, this.#job.link, (options) => send(this.#job, options));
   }
 }
 
@@ -186,9 +250,10 @@ export class JobRow {
  * Rejects if the job ended before the signal could take effect.
  * @param {Job} job
  * @param {"pause" | "resume" | "abort"} action
+ * @param {Options} options
  */
-async function control(job, action) {
-  const stage = await job.link.controlJob(job, action);
+async function control(job, action, options) {
+  const stage = await job.link.controlJob(job, action, options);
   if (stage === undefined || (stage === "aborted" && action === "abort")) return;
   throw new Error(`Too late to ${action} the job: it has ${stage === "aborted" ? "been aborted" : stage}.`);
 }
@@ -196,18 +261,16 @@ async function control(job, action) {
 /**
  * @param {Job} job
  * @param {number} priority
+ * @param {Options} options
  */
-async function prioritize({ link, id, name }, priority) {
-  const { applied, denied } = await link.select({ id, name }, "prioritize", { priority });
+async function prioritize({ link, id, name }, priority, options) {
+  const { applied, denied } = await link.select({ id, name }, "prioritize", { ...options, priority });
   if (applied > 0) return;
   throw new Error(denied > 0 ? "This console is not permitted to change the job's priority." : "Too late to change the priority: the job is no longer queued.");
 }
 
-/**
- * @param {Job} job
- * @param {number} [eta]
- */
-function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, retryAt, abortedBy, retriedBy, attempts }, eta) {
+/** @param {Job} job */
+function summarize({ link, hasHistory, from, stage, place, submittedAt, finishedAt, retryAt, abortedBy, retriedBy, attempts }) {
   const now = Date.now();
   const latest = attempts.at(-1);
   return [
@@ -215,11 +278,11 @@ function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, ret
     latest && `attempt ${latest.number} on ${latest.worker}`,
     link.via && !hasHistory && `on ${link.app}`,
     from && `from ${from}`,
-    abortedBy && `aborted by ${abortedBy}`,
     retriedBy && `retried by ${retriedBy}`,
+    // A record keeps this through a retry.
+    stage === "aborted" && abortedBy && `aborted by ${abortedBy}`,
     finishedAt ? `finished ${age(now - finishedAt)} ago` : submittedAt && `submitted ${age(now - submittedAt)} ago`,
     retryAt && `${latest ? "retry" : "starts"} in ${age(retryAt - now)}`,
-    eta && `ETA ${age(eta)}`,
   ].filter(Boolean).join(" · ");
 }
 

@@ -4,9 +4,11 @@
 import { h } from "./dom.mjs";
 import { messageOf, number } from "./format.mjs";
 import { print } from "./json.mjs";
+import { read } from "./requests.mjs";
 
 /** @import { JobResult } from "../../js/nacp.js" */
 /** @import { Job } from "./job-source.mjs" */
+/** @import { Options } from "./requests.mjs" */
 
 const MAX_LENGTH = 10_000;
 const READ_TIMEOUT = 30_000;
@@ -38,14 +40,18 @@ export class JobValues {
     if (!job || !this.element.open || version === this.#version) return;
     this.#version = version;
     if (!this.#content.firstChild) this.#content.append(note("Loading…"));
-    const children = await read(job).catch((error) => [note(`Cannot read the job: ${messageOf(error)}. Reopen this to try again.`)]);
+    const children = await read(job.link, (options) => describe(job, options), READ_TIMEOUT)
+      .catch((error) => [note(`Cannot read the job: ${messageOf(error)}. Reopen this to try again.`)]);
     if (version === this.#version) this.#content.replaceChildren(...children);
   }
 }
 
-/** @param {Job} job */
-async function read({ link, id, name }) {
-  const results = link.results({ id, name }, { timeout: READ_TIMEOUT });
+/**
+ * @param {Job} job
+ * @param {Options} options
+ */
+async function describe({ link, id, name }, options) {
+  const results = link.results({ id, name }, options);
   for await (const job of results) return [describeArgument(job), describeOutcome(job)];
   return [note(results.denied > 0 ? "This console is not permitted to read the job's argument or result." : "The hub no longer has this job.")];
 }

@@ -1,8 +1,9 @@
 // @ts-check
 // The queues and workers of a hub, and the order in which links are listed.
 
+import { RowActions } from "./actions.mjs";
 import { h, setText } from "./dom.mjs";
-import { age, messageOf, number, plural } from "./format.mjs";
+import { age, number, plural } from "./format.mjs";
 
 /** @import { Link, QueueInfo } from "../../js/nacp.js" */
 
@@ -13,18 +14,17 @@ export const MAX_ROWS = 50;
 export class QueueRow {
   #name = h("span", { className: "name" });
   #paused = h("span", { data: { state: "paused" } }, "paused");
-  #toggle = h("button", { type: "button" });
+  #toggle = h("button", { type: "button", className: "action" });
   #backlog = h("div", { className: "soft small" });
-  #alert = h("div", { className: "error", role: "alert" });
   #workers = h("div");
-  element = h("li", {},
-    h("div", { className: "head" }, this.#name, this.#paused, h("span", { className: "buttons" }, this.#toggle)),
-    this.#backlog, this.#alert, this.#workers);
-  #onchange;
+  #actions;
 
-  /** @param {() => void} onchange Called after the user has paused or resumed the queue. */
+  /** @param {() => Promise<void>} onchange Called after the user has paused or resumed the queue. */
   constructor(onchange) {
-    this.#onchange = onchange;
+    this.#actions = new RowActions(onchange);
+    this.element = h("li", { tabIndex: -1 },
+      h("div", { className: "head" }, this.#name, this.#paused, h("span", { className: "buttons" }, this.#toggle)),
+      this.#backlog, this.#actions.alert, this.#workers);
   }
 
   /** @param {QueueInfo & { hub?: Link }} queue `hub` is absent if it cannot pause a queue. */
@@ -33,7 +33,8 @@ export class QueueRow {
     this.#paused.hidden = !isPaused;
     this.#toggle.hidden = !hub;
     setText(this.#toggle, isPaused ? "Resume queue" : "Pause queue");
-    this.#toggle.onclick = hub ? () => this.#act(isPaused ? hub.resumeQueue(name) : hub.pauseQueue(name)) : null;
+    this.#toggle.onclick = hub ? () => this.#actions.run(this.#toggle, hub, (options) => hub[isPaused ? "resumeQueue" : "pauseQueue"](name, options)) : null;
+    this.#actions.observe(String(isPaused));
     setText(this.#backlog, [
       queued > 0 ? `${number(queued)} queued, oldest ${age(oldestAgeMs)}` : "none queued",
       delayed > 0 && `${number(delayed)} delayed`,
@@ -49,14 +50,6 @@ export class QueueRow {
     if (workers.length > MAX_ROWS) rows.push(h("div", { className: "soft" }, `and ${number(workers.length - MAX_ROWS)} more`));
     if (workers.length === 0) rows.push(h("div", { className: queued > 0 ? "problems" : "soft" }, "No worker is connected."));
     this.#workers.replaceChildren(...rows);
-  }
-
-  /** @param {Promise<void>} request */
-  async #act(request) {
-    this.#toggle.disabled = true;
-    this.#alert.textContent = await request.then(() => "", messageOf);
-    this.#toggle.disabled = false;
-    this.#onchange();
   }
 }
 

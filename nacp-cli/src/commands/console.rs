@@ -28,7 +28,8 @@ adds finished jobs, attempts, logs and workers. At a gateway it lists the jobs
 of up to 32 apps together, or of one that you select.
 
 It is served on loopback while this command runs. Its URL contains a secret that
-grants this command's permissions.";
+grants this command's permissions. With --as 'PREFIX/*' each tab has its own
+id; with a fixed id only the tab that you use is connected.";
 
 /// Show an app in the browser
 #[derive(Debug, Clone, Args)]

@@ -26,8 +26,11 @@ macro_rules! files {
 }
 
 files! {
+    "actions.mjs",
     "batch-list.mjs",
     "bulk.mjs",
+    "calls.mjs",
+    "connection.mjs",
     "console.css",
     "console.js",
     "dom.mjs",
@@ -41,7 +44,9 @@ files! {
     "job-source.mjs",
     "job-values.mjs",
     "json.mjs",
+    "panel.mjs",
     "progress.mjs",
+    "requests.mjs",
     "workers.mjs",
 }
 

@@ -6,13 +6,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
-use hyper::{Request, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use nacp::connection::{Channel, Sockets, Transport as _, TransportError};
 use nacp::transport::Options;
 use nacp::websocket::{WebSocket, is_same_origin, respond};
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
+use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::bridge::{Attempt, bridge};
@@ -33,6 +34,8 @@ pub(crate) struct Page {
     token: String,
     /// Why the app could not be reached, the last time.
     failure: Mutex<Option<String>>,
+    /// The one tab that may be connected, of those that share an app id.
+    turn: watch::Sender<String>,
 }
 
 /// What the page must know to begin.
@@ -41,10 +44,11 @@ struct About<'a> {
     target: String,
     /// The app that is expected there.
     app: Option<&'a str>,
-    /// The page's own name; without one each has another.
+    /// The page's app id, or a prefix that each tab completes. Without one, each tab generates an id.
     own: Option<&'a str>,
     auth: Option<&'a str>,
     failure: Option<String>,
+    turn: String,
     /// What each reason means.
     reasons: BTreeMap<&'static str, &'static str>,
 }
@@ -72,6 +76,7 @@ impl Page {
             failures: Arc::default(),
             token: Uuid::new_v4().simple().to_string(),
             failure: Mutex::default(),
+            turn: watch::Sender::default(),
             plan,
         }
     }
@@ -99,11 +104,19 @@ impl Page {
         if !is_known || !is_same_origin(&request) {
             return refused(StatusCode::FORBIDDEN, "open the URL that nacp-cli printed");
         }
-        match name {
-            "" => file("index.html"),
-            "about.json" => self.about(),
-            "nacp" => self.join(request).await,
-            name => file(name),
+        match (name, name.split_once('/')) {
+            ("", _) => file("index.html"),
+            ("about.json", _) => self.about(),
+            ("nacp", _) => self.join(request, None).await,
+            (_, Some(("nacp", tab))) => {
+                let tab = tab.to_owned();
+                self.join(request, Some(tab)).await
+            }
+            (_, Some(("turn", tab))) if request.method() == Method::POST => {
+                self.turn.send_replace(tab.to_owned());
+                told("text/plain", "")
+            }
+            _ => file(name),
         }
     }
 
@@ -114,6 +127,7 @@ impl Page {
             own: self.plan.is_named.then_some(self.plan.own.as_str()),
             auth: self.plan.auth.as_ref().map(|secret| secret.reveal()),
             failure: self.lock().clone(),
+            turn: self.turn.borrow().clone(),
             reasons: reasons::failures()
                 .map(|known| (known.word, known.meaning))
                 .collect(),
@@ -124,26 +138,36 @@ impl Page {
         }
     }
 
-    /// Joins the page with the app, as long as both want it.
-    async fn join(&self, mut request: Request<Incoming>) -> Answer {
+    /// Joins the page with the app, as long as both want it. A page that names its `tab` is joined only during its turn.
+    async fn join(&self, mut request: Request<Incoming>, tab: Option<String>) -> Answer {
         let response = match respond(&request) {
             Ok(response) => response,
             Err(error) => return refused(StatusCode::BAD_REQUEST, &error.to_string()),
         };
+        let mut turn = self.turn.subscribe();
+        let is_over = move |turn: &String| tab.as_ref().is_some_and(|tab| tab != turn);
+        // Without an app, the socket is opened and closed. After failed handshakes, Firefox delays the next by up to a minute.
+        let accepted = response.map(|()| Full::default());
+        if is_over(&turn.borrow()) {
+            return accepted;
+        }
         let dialled = self.dial().await;
         *self.lock() = dialled.as_ref().err().cloned();
-        let (channel, attempt) = match dialled {
-            Ok(dialled) => dialled,
-            Err(failure) => return refused(StatusCode::BAD_GATEWAY, &failure),
+        let Ok((channel, attempt)) = dialled else {
+            return accepted;
         };
         let upgraded = hyper::upgrade::on(&mut request);
         tokio::spawn(async move {
             if let Ok(stream) = upgraded.await {
                 let page = WebSocket::server(TokioIo::new(stream));
-                bridge(page, channel.into_stream(), attempt).await;
+                tokio::select! {
+                    biased;
+                    _ = turn.wait_for(is_over) => {}
+                    () = bridge(page, channel.into_stream(), attempt) => {}
+                }
             }
         });
-        response.map(|()| Full::default())
+        accepted
     }
 
     async fn dial(&self) -> Result<(Channel, Attempt), String> {
