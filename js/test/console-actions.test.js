@@ -194,6 +194,7 @@ test("Next shows the top of its page, and an emptied page gives way to the one b
   const { ann, page } = await setUp(t, 40);
   await ann.select({}, "abort");
   await press(page, "Aborted 40");
+  await shows(page.locator("#jobs [aria-pressed=true]"), "Aborted");
   await press(page, "Next");
   await shows(page.locator("#jobs .key").first(), /^k19$/);
   assert.ok((await row(page, "k19").boundingBox()).y > 0);

@@ -181,8 +181,9 @@ test("filters are in the URL's fragment, so that reloading, going back and a lin
   await page.getByLabel("Batch", { exact: true }).selectOption(MARKUP);
   await press(page, "Queued 2");
   await page.getByLabel("Find by key").pressSequentially("k0");
-  const { hash } = new URL(page.url());
-  assert.equal(page.url(), `${base}#${new URLSearchParams({ stage: "queued", batch: MARKUP, key: "k0" })}`);
+  // `page.url()` can lag behind a change of the history.
+  const { href, hash } = new URL(await page.evaluate("location.href"));
+  assert.equal(href, `${base}#${new URLSearchParams({ stage: "queued", batch: MARKUP, key: "k0" })}`);
   await page.reload();
   for (const each of [page, await visit(t, (await visitConsole(t, target)).url() + hash)]) {
     await lists(each, "#jobs .key", ["k0"]);

@@ -132,7 +132,7 @@ test("with a fixed id, the tab that is used has the view, unless that would end 
   await second.reload();
   await shows(second.locator("header"), "Only one tab");
   await ann.controlJob({ key: "queued" }, "resume");
-  await shows(row(first, "queued").locator(".head [data-state]"), "queued");
+  await lists(first, "#jobs .head [data-state]", ["running", "queued", "aborted", "queued"]);
 
   await press(second, "Use this tab");
   await isCurrent(second);
