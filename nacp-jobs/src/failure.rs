@@ -97,14 +97,11 @@ impl Failure {
             .failed()
     }
 
-    /// Returns the response of a handler that has ended after its caller's deadline. A failure of no known kind is probably caused
-    /// by that deadline, and may reach the caller before its own timer has fired.
+    /// Returns whether the answer is a handler's failure that names no kind.
     #[doc(hidden)]
-    pub fn after_deadline(answer: Answer) -> Answer {
-        match answer.why() == Some(FAILED) && Self::read(answer.payload()).kind.is_none() {
-            true => Self::deadline_exceeded(),
-            false => answer,
-        }
+    #[inline]
+    pub fn is_without_kind(answer: &Answer) -> bool {
+        answer.why() == Some(FAILED) && Self::read(answer.payload()).kind.is_none()
     }
 
     /// Creates a failure with a message.

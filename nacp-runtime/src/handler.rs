@@ -114,10 +114,7 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
             };
             #[cfg(feature = "metrics")]
             driver.record_handler(&self.durations, &run, began, &answer);
-            match answer.why().is_some() && run.has_expired() {
-                true => Failure::after_deadline(answer),
-                false => answer,
-            }
+            blame_deadline(&run, answer)
         })
     }
 
@@ -178,11 +175,18 @@ impl DynHandler<Driver> for SkipAbandoned {
 /// A refusal would make a dispatcher try another worker.
 fn skipped(run: &Run) -> Answer {
     tracing::debug!("skipping a request whose caller has given up");
-    // This response can reach the caller before its own timer has fired.
-    if run.has_expired() {
-        return Failure::deadline_exceeded();
+    let failure = Failure::new("the caller gave up before the handler started");
+    blame_deadline(run, failure.failed())
+}
+
+/// Reports a failure of no known kind as a timeout once the deadline has passed (specification, 8.1.10). The deadline has probably
+/// caused it, and it can reach the caller before its own timer has fired.
+#[inline]
+fn blame_deadline(run: &Run, answer: Answer) -> Answer {
+    match Failure::is_without_kind(&answer) && run.has_expired() {
+        true => Failure::deadline_exceeded(),
+        false => answer,
     }
-    Failure::new("the caller gave up before the handler started").failed()
 }
 
 /// Runs each caller's requests one after another.

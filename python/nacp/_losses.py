@@ -37,6 +37,7 @@ class _Entry(NamedTuple):
     #: Ends with whether the job was accepted before it ended.
     acceptance: Operation[bool]
     handle: weakref.ref[_Handle]
+    claim: _native.Claim
 
     def unread(self) -> _native.Job | None:
         """Returns the job if it has ended unaccepted and its holder does not know how. The library reports a dropped one."""
@@ -49,6 +50,8 @@ class _Entry(NamedTuple):
         return False
 
     def loss(self) -> str | None:
+        """Returns why the job is lost, if it is for this entry to report. The library does not count it while the entry lives."""
+        self.claim.hold()
         if not self.acceptance.poll():
             return "no response"
         try:
@@ -86,7 +89,8 @@ class Losses:
                     self._entries.append(entry)
             except (IndexError, Closed):
                 break
-        self._entries.append(_Entry(name, Operation(handle.job.accepted(), decode), weakref.ref(handle)))
+        job = handle.job
+        self._entries.append(_Entry(name, Operation(job.accepted(), decode), weakref.ref(handle), job.claim()))
 
     def add_event(self) -> None:
         self.watch()
@@ -111,13 +115,10 @@ class Losses:
         self.review()
         # An acceptance may have arrived while the app was sending its queue.
         jobs = [f"{entry.name} ({loss})" for entry, loss in self._suspects if not entry.is_accepted()]
-        unanswered = sum(not entry.acceptance.poll() for entry, _ in self._suspects)
-        self._suspects.clear()
         dropped, subscribers = 0, list[str]()
         with contextlib.suppress(Closed):
-            earlier, later, subscribers = self._node.leftovers()
-            # The end of the app releases the unanswered jobs, so the library may count them too.
-            dropped = earlier + max(0, later - unanswered)
+            dropped, subscribers = self._node.leftovers()
+        self._suspects.clear()
         self._node.logs.flush(_LOCAL)
         problems = []
         if count := len(jobs) + dropped:

@@ -1,7 +1,7 @@
 //! The caller's handle to a job.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use nacp::Payload;
 use nacp::jobs::{JobItem, JobItems, JobResponse, JobWatch, Signal};
@@ -19,11 +19,13 @@ use crate::sizes::Sent;
 /// The newest items that stay readable while the result is awaited.
 const MAX_UNREAD: usize = 1024;
 
+/// With the outcome, which can be taken only once. It is locked for writing only after the job has ended.
+type Response = RwLock<(JobResponse, Option<Answer>)>;
+
 pub(crate) struct JobState {
     items: AsyncMutex<JobItems>,
     unread: Mutex<VecDeque<JobItem>>,
-    /// With the outcome, which can be taken only once. It is locked for writing only after the job has ended.
-    response: Arc<RwLock<(JobResponse, Option<Answer>)>>,
+    response: Arc<Response>,
     key: Option<String>,
     is_created: Option<bool>,
     argument: Sent,
@@ -182,6 +184,14 @@ impl Job {
         })
     }
 
+    fn claim(&self) -> PyResult<Claim> {
+        Ok(Claim(Local::new(Claimed {
+            response: Arc::downgrade(&self.job()?.response),
+            held: Mutex::default(),
+            host: Arc::clone(&self.0.get()?.host),
+        })))
+    }
+
     fn result(&self) -> PyResult<Pending> {
         let app = self.0.get()?.host.app()?;
         self.spawn(|job| async move {
@@ -217,5 +227,34 @@ impl Job {
             result.map_err(|it| sent.explain(&app, it))?;
             Ok(Output::None)
         })
+    }
+}
+
+/// Lets Python report a job's loss itself. The library counts only the jobs that nobody holds.
+#[pyclass(frozen)]
+pub(crate) struct Claim(Local<Claimed>);
+
+struct Claimed {
+    response: Weak<Response>,
+    held: Mutex<Option<Arc<Response>>>,
+    host: Arc<Host>,
+}
+
+/// As for a [`Handle`].
+impl Drop for Claimed {
+    fn drop(&mut self) {
+        if let Some(response) = lock(&self.held).take() {
+            let _ = self.host.enter(|_| drop(response));
+        }
+    }
+}
+
+#[pymethods]
+impl Claim {
+    /// Holds the job for as long as this object lives, if its acceptance is still awaited or it has a handle.
+    fn hold(&self) -> PyResult<()> {
+        let claimed = self.0.get()?;
+        *lock(&claimed.held) = claimed.response.upgrade();
+        Ok(())
     }
 }

@@ -55,7 +55,7 @@ mod _native {
         failure::set_error_classes,
         handlers::{Call, Inbox},
         hub::{Hub, Selection, Submitter},
-        job::Job,
+        job::{Claim, Job},
         logs::Logs,
         node::Node,
         pending::Pending,

@@ -283,19 +283,17 @@ impl Node {
         })
     }
 
-    /// Closes the connections that are still open. Returns how many dropped jobs may be lost, how many more have ended with the
-    /// connections, and the apps that may have missed events.
-    fn leftovers(&self) -> PyResult<(u64, u64, Vec<String>)> {
+    /// Closes the connections that are still open. Returns the number of dropped jobs that may be lost, and the apps that may have
+    /// missed events.
+    fn leftovers(&self) -> PyResult<(u64, Vec<String>)> {
         let host = self.host.get()?;
         let app = host.app()?;
-        let (earlier, left) = host.enter(|_| {
-            let earlier = app.leftovers().jobs;
+        let left = host.enter(|_| {
             app.terminate_now();
-            (earlier, app.leftovers())
+            app.leftovers()
         })?;
         let subscribers = left.subscribers.iter().map(ToString::to_string);
-        let later = left.jobs.saturating_sub(earlier);
-        Ok((earlier, later, subscribers.collect()))
+        Ok((left.jobs, subscribers.collect()))
     }
 
     /// Ends the app gracefully. Returns the number of results that their hubs have not confirmed.

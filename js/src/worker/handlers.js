@@ -352,8 +352,8 @@ export class Handlers {
     } catch (error) {
       const { aborted, reason } = run.signal;
       stage = reason?.kind === "aborted" ? "aborted" : "failed";
-      const outcome = run.isOverdue ? undefined : this.#fail(run, name, request, error);
-      answer(aborted ? "aborted" : "failed", !outcome || isDueToDeadline(run, outcome.payload) ? failure(DEADLINE_EXCEEDED) : outcome);
+      const outcome = this.#fail(run, name, request, error);
+      answer(aborted ? "aborted" : "failed", isDueToDeadline(run, outcome.payload) ? failure(DEADLINE_EXCEEDED) : outcome);
     } finally {
       cancelLimit?.();
       free();
@@ -381,7 +381,7 @@ export class Handlers {
 
 /** Such a failure may reach the caller before its own timer has fired (specification, rule 8.1.10). `givenUp` has the kind `timed-out`. */
 function isDueToDeadline(run, { kind }) {
-  return run.hasExpired && (kind === undefined || kind === "timed-out");
+  return run.isOverdue || (run.hasExpired && (kind === undefined || kind === "timed-out"));
 }
 
 /** Returns what a keyed request asks for, or `undefined` if it is malformed. */

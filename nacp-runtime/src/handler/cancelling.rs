@@ -11,7 +11,7 @@ use nacp_link::Answer;
 use nacp_proto::Payload;
 
 use super::invocation::Invocation;
-use super::{Handler, Wrappable};
+use super::{Handler, Wrappable, blame_deadline};
 
 /// It is inside any middleware, which has not asked to be cancelled, and sees an error instead.
 pub(super) struct Cancelling {
@@ -55,10 +55,9 @@ impl Handler for Cancelling {
             // What follows an early response was never waited for. A job with streams cannot send one.
             if invocation.run.has_responded() && !self.has_streams {
                 handling.await
-            } else if invocation.run.has_expired() {
-                Failure::deadline_exceeded()
             } else {
-                Failure::new("the handler was cancelled").failed()
+                let failure = Failure::new("the handler was cancelled");
+                blame_deadline(&invocation.run, failure.failed())
             }
         }
     }
