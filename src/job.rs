@@ -179,7 +179,7 @@ impl Job {
     /// Waits until the worker has accepted a keyed job, durably if it has a job store. The caller
     /// may then exit and fetch the result by key later.
     ///
-    /// Without a key, or if the worker does not support keys, this waits for the response.
+    /// A hub also accepts a job without a key. At any other app such a job waits for the response, as one does whose worker does not support keys.
     ///
     /// # Errors
     ///
@@ -198,7 +198,7 @@ impl Job {
     }
 
     /// Returns whether the request joined an existing job. Returns `None` before the response,
-    /// without a key, and if the worker does not support keys.
+    /// without a key unless the app is a hub, and if the worker does not support keys.
     pub const fn is_joined(&self) -> Option<bool> {
         self.response.is_joined
     }

@@ -109,7 +109,7 @@ impl Hub {
     }
 
     /// Ends the waits that a failing store has made hopeless.
-    pub(crate) fn abandon_store(&mut self, io: &mut Io) {
+    pub(crate) fn end_waits_if_store_fails(&mut self, io: &mut Io) {
         self.unblock_lanes(io);
         self.ledger.abandon(io);
     }
@@ -118,7 +118,7 @@ impl Hub {
     pub(crate) fn step(&mut self, io: &mut Io, batch_events: &mut usize) -> bool {
         if let Some((read, values)) = self.ledger.poll_read() {
             self.complete_read(io, read, values);
-        } else if let Some(receipt) = self.callers.readers.poll(io) {
+        } else if let Some(receipt) = self.callers.readers.send_due(io) {
             self.placement
                 .handle_receipt(io, &self.ledger, &mut self.callers, receipt);
         } else if self.ledger.is_closed() {

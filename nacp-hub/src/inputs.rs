@@ -64,7 +64,7 @@ impl HubInputs for Hub {
         }
         io.close_loopback();
         self.callers.complete_all_controls(io, &self.ledger);
-        self.abandon_store(io);
+        self.end_waits_if_store_fails(io);
     }
 
     fn serve(
@@ -303,7 +303,7 @@ impl Hub {
         for id in self.ledger.store().blocking_jobs() {
             self.discard_oversized(io, id);
         }
-        self.abandon_store(io);
+        self.end_waits_if_store_fails(io);
     }
 
     pub(crate) fn handle_read(
@@ -313,7 +313,7 @@ impl Hub {
     ) {
         self.ledger.handle_read(io, result);
         self.excuse_store_failure(io);
-        self.abandon_store(io);
+        self.end_waits_if_store_fails(io);
     }
 }
 

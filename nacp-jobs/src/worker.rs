@@ -157,7 +157,7 @@ impl Worker {
         }
         let free = |name: &str| self.slots.free(name).filter(|_| self.shutdown.is_serving());
         self.vacancies.advance(io, free);
-        while let Some(receipt) = self.readers.poll(io) {
+        while let Some(receipt) = self.readers.send_due(io) {
             self.runs
                 .handle_receipt(io, receipt, &mut self.jobs, &mut self.readers);
         }

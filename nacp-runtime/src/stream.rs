@@ -15,7 +15,7 @@ use nacp_proto::{Draft, Payload};
 
 use crate::calling::job_handle::Call;
 use crate::clock::now;
-use crate::driver::backstop::AckWait;
+use crate::driver::backstop::StandInYield;
 use crate::driver::{Driver, Flush};
 use crate::executor::budget::poll_cooperate;
 use crate::executor::run_state::Run;
@@ -31,7 +31,7 @@ pub struct StreamWriter {
     end: End,
     /// Whether the next item can be written without a poll of the endpoint.
     has_room: bool,
-    acks: AckWait,
+    stand_in: StandInYield,
     must_close: bool,
     is_closed: bool,
 }
@@ -111,7 +111,7 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
     let writer = StreamWriter {
         end: end.clone(),
         has_room: false,
-        acks: AckWait::default(),
+        stand_in: StandInYield::default(),
         must_close: false,
         is_closed: false,
     };
@@ -171,7 +171,7 @@ impl StreamWriter {
     /// Polls for room for one item.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        ready!(self.acks.poll(cx, &self.end.driver, self.end.job.run()));
+        ready!(self.stand_in.poll(cx, &self.end.driver, self.end.job.run()));
         if self.has_room {
             return self.end.poll_turn(cx).map(Ok);
         }
@@ -214,7 +214,7 @@ impl StreamWriter {
         let driver = &self.end.driver;
         let mut state = driver.lock();
         self.has_room = false;
-        self.acks.handle_write(driver);
+        self.stand_in.handle_write(driver);
         let written = write(&mut state.endpoint, self.end.owner)?;
         self.has_room = written.is_writable;
         if written.fills_segment {

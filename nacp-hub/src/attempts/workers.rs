@@ -18,6 +18,7 @@ const MAX_ORPHANS: usize = 4096;
 pub(crate) enum Kind {
     /// It serves `NApp.lease` and `NApp.attempt`.
     Leasing,
+    /// It knows no attempts, and receives a request under the job's own name.
     Plain,
 }
 

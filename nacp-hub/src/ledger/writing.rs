@@ -42,6 +42,7 @@ impl Ledger {
         self.store.save_meta();
     }
 
+    /// Lets the next write wait briefly for the result of the job that has started.
     pub(crate) const fn note_start(&mut self, io: &Io) {
         self.store.note_start(io);
     }

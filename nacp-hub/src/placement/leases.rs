@@ -154,7 +154,7 @@ impl Placement {
         self.attempts.workers.poll_changed()
     }
 
-    /// Renews a worker's lease if that is due, and passes its changes on to the scheduler.
+    /// Sends `NApp.lease` if a renewal is due or attempts await their release, and passes its changes on to the scheduler.
     pub(crate) fn update_worker(&mut self, io: &mut Io, ledger: &Ledger, app: &AppId) {
         self.send_lease(io, ledger, app);
         self.attempts

@@ -18,7 +18,8 @@ impl Placement {
         self.attempts.schedule(id);
     }
 
-    /// Returns a worker's next attempt with something to send, and whether the worker is a plain one.
+    /// Returns a worker's next attempt that may have something to send, and whether the worker is a plain one. Its read and its
+    /// commit each schedule it, and only after both is it sent.
     pub(crate) fn poll_ready(&mut self, app: &AppId) -> Option<(JobId, bool)> {
         let worker = self
             .attempts

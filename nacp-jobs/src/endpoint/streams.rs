@@ -130,7 +130,8 @@ impl Endpoint {
         self.streams(now).poll_success(run)
     }
 
-    /// Completes the written stream. A caller's is pending until the worker has all of it.
+    /// Completes the written stream. A caller's is pending until the worker has all of it. A handler's end is sent only once the
+    /// handler has succeeded.
     pub fn poll_close(
         &mut self,
         now: Instant,

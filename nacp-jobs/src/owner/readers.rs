@@ -477,8 +477,8 @@ impl Readers {
         }
     }
 
-    /// Sends what is due, and returns the next receipt.
-    pub fn poll(&mut self, io: &mut Io) -> Option<Receipt> {
+    /// Sends the statuses, items and responses that are due, and returns the next receipt.
+    pub fn send_due(&mut self, io: &mut Io) -> Option<Receipt> {
         while let Some(id) = self.due.pop_first() {
             self.serve(io, id);
         }

@@ -33,7 +33,7 @@ impl Streaming {
 pub struct Written {
     /// Whether another item may follow at once.
     pub is_writable: bool,
-    /// Whether this item has filled a segment. Until then, a driver may leave the effects for later items to join.
+    /// Whether this item has nearly filled a segment, or travels as a part. Until then, a driver may leave the effects for later items to join.
     pub fills_segment: bool,
 }
 

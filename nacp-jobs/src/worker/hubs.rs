@@ -62,7 +62,7 @@ impl Hubs {
             Some(Held {
                 name: job.name.clone(),
                 key: key.clone(),
-                is_running: job.state.has_run(),
+                is_running: job.state.has_running_handler(),
             })
         });
         held.collect()

@@ -113,7 +113,7 @@ impl State {
     }
 
     /// Returns whether a handler is running that has not responded.
-    pub(super) const fn has_run(self) -> bool {
+    pub(super) const fn has_running_handler(self) -> bool {
         matches!(self, Self::Running | Self::Paused | Self::Stopping(_))
     }
 

@@ -33,13 +33,13 @@ impl Worker {
         self.complete_controls(io, id);
     }
 
-    /// Sends an attempt's next report or, after the last one, its response.
+    /// Sends an attempt's next report or, after the last one, its response. Discards a released attempt once its handler has ended.
     pub(super) fn advance_attempt(&mut self, io: &mut Io, id: JobId) {
         let Some(job) = self.jobs.get_mut(id).filter(|job| job.attempt().is_some()) else {
             return;
         };
         if job.attempt().is_some_and(Attempt::is_released) {
-            if !job.state.has_run() {
+            if !job.state.has_running_handler() {
                 self.apply(io, id, Input::Discard);
             }
         } else if let Some(ending) = job.report(io, id) {
@@ -67,8 +67,8 @@ impl Worker {
         if from == State::Quarantined {
             job.detail().quarantine = None;
         }
-        if from.has_run()
-            && !to.has_run()
+        if from.has_running_handler()
+            && !to.has_running_handler()
             && let Some(run) = job.detail().run.take()
         {
             self.runs.fail_items(io, run);
@@ -96,7 +96,7 @@ impl Worker {
                 self.suspects.insert(id).then_some(Input::Enqueue)
             }
             State::Queued => {
-                if from.has_run() {
+                if from.has_running_handler() {
                     job.set_starts(0);
                 }
                 self.slots.enqueue(id, job);
@@ -155,7 +155,7 @@ impl Worker {
 
     fn enter_committing(&mut self, io: &mut Io, id: JobId, from: State) -> Option<Input> {
         let job = self.jobs.get_mut(id)?;
-        if !from.has_run() {
+        if !from.has_running_handler() {
             let (request, answer) = (job.header.id.clone(), failure::aborted());
             job.set_answer(answer.clone());
             io.emit(Effect::Skipped { request, answer });
@@ -177,7 +177,7 @@ impl Worker {
             let mut outcome = self.outcomes.record(io, &self.clock, job, &answer);
             // Its callers have not learned of an abort that a crash interrupted.
             outcome.summary.is_reported &=
-                from.has_run() || from == State::Committing || !job.is_abort_committed;
+                from.has_running_handler() || from == State::Committing || !job.is_abort_committed;
             job.detail().outcome = Some(Box::new(outcome));
             self.store.save_outcome(job);
         }

@@ -66,7 +66,7 @@ impl Node {
             .ok_or(Undelivered::UnverifiedId)
     }
 
-    /// Lets a link send something, and lets it go out.
+    /// Lets a link send something, which goes out at once or at the next `poll_transmit`.
     #[inline]
     fn send<T, E: From<Undelivered>>(
         &mut self,

@@ -55,7 +55,7 @@ impl Ticked for Driver {
 
 /// Has the sender of a stream yield if the ticker has stood in since it wrote. An item waits for one yield at most.
 #[derive(Default)]
-pub(crate) enum AckWait {
+pub(crate) enum StandInYield {
     #[default]
     Idle,
     /// The count of stand-ins at the first write since the last yield.
@@ -64,7 +64,7 @@ pub(crate) enum AckWait {
     Yielding(Mutex<BoxFuture<'static, ()>>),
 }
 
-impl AckWait {
+impl StandInYield {
     #[inline]
     pub(crate) fn handle_write(&mut self, driver: &Driver) {
         if !matches!(self, Self::Written(_)) {
@@ -101,8 +101,8 @@ impl AckWait {
     }
 }
 
-impl fmt::Debug for AckWait {
+impl fmt::Debug for StandInYield {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AckWait").finish_non_exhaustive()
+        f.debug_struct("StandInYield").finish_non_exhaustive()
     }
 }

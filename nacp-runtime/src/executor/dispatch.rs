@@ -1,8 +1,9 @@
 //! Gives each caller's handlers their first poll, in the order of its requests.
 //!
-//! The task that has added to a [`Queue`] dispatches it: it polls the short handlers at the front inline, once each. Any other
-//! handler gets a *start task*, which lets I/O run first. Before a slow handler, that task spawns the next one, so that such
-//! handlers run in parallel. The order comes from the queue alone, whichever task tokio runs first.
+//! A *dispatch task* polls the short handlers at the front of a [`Queue`], once each. A connection's reader waits briefly for it, and
+//! sends the answers itself; on a single thread, the reader also polls. Any other handler gets a *start task*, which lets I/O run first.
+//! Before a slow handler, that task spawns the next one, so that such handlers run in parallel.
+//! The order comes from the queue alone, whichever task tokio runs first.
 
 use std::mem::take;
 use std::ops::BitOr;

@@ -13,7 +13,7 @@ use crate::error::stream::StreamError;
 
 /// The receiving end of a stream. As a [`Stream`], it has any failure as its last item.
 ///
-/// Dropping it makes the sender fail. A `Bytes` item is not copied, and may keep about 64 KiB of its neighbours in memory.
+/// Dropping it makes the sender fail. A `Bytes` item is decoded without a copy, and may keep about 64 KiB of its neighbours in memory.
 #[derive(Debug)]
 pub struct Receiver<T> {
     pub(crate) reader: StreamReader,

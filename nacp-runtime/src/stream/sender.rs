@@ -35,7 +35,8 @@ impl<T> Sender<T> {
     }
 
     /// Completes the stream. A caller waits until the worker has all items or has stopped reading; the job's response says whether they were used.
-    /// If the future is dropped, the stream may be complete or reset.
+    /// If the future is dropped, the stream may be complete or reset. The reader of a handler's output sees the end only once that
+    /// handler has returned `Ok`.
     ///
     /// # Errors
     ///

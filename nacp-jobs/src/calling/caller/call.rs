@@ -267,7 +267,7 @@ impl Call {
         if self.abort.is_some() {
             self.signals.push(io, Signal::Abort, None);
         } else if !self.has_key() {
-            // No acceptance will follow.
+            // Only a hub would send an acceptance.
             self.left_behind.clear();
         }
         self.emit(

@@ -149,6 +149,7 @@ impl Worker {
         if let Some(attempt) = job.attempt_mut() {
             attempt.release(io, &hub);
         }
+        // This only stops a handler that still runs. Like every input, it ends with `advance_attempt`, which discards the attempt.
         self.apply(io, id, Input::Supersede);
     }
 }
