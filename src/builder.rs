@@ -61,6 +61,7 @@ pub use start::StartError;
 /// | `macros` | `#[nacp::service]` |
 /// | `tower` | tower's layers as [middleware](crate::middleware), and clients as its services |
 /// | `store` | `JobStore`, which persists [`jobs`](Self::jobs) in a file |
+/// | `store-upgrade` | `store`, and opening a file of nacp 0.2.0 |
 /// | `hub` | `Builder::hub`, which makes the app a [durable job queue](crate::hub) |
 /// | `postgres` | `PostgresStore`, which stores a hub's jobs in PostgreSQL; implies `hub` |
 /// | `tls` | `tls://` addresses and certificate authentication |

@@ -14,6 +14,8 @@ use crate::client::options::{CONNECTION, DialArgs};
 use crate::commands::mcp;
 #[cfg(feature = "spool")]
 use crate::commands::spool;
+#[cfg(feature = "store-upgrade")]
+use crate::commands::upgrade_store;
 use crate::commands::{
     bench, call, check, completions, decode, delete, emit, explain, jobs, logs, ls, man, ping,
     priority, probe, proxy, queues, result, results, retry, serve, signal, start, steer, sub,
@@ -148,6 +150,8 @@ pub(crate) enum Command {
     Decode(decode::DecodeArgs),
     Ping(ping::PingArgs),
     Top(top::TopArgs),
+    #[cfg(feature = "store-upgrade")]
+    UpgradeStore(upgrade_store::UpgradeStoreArgs),
 }
 
 /// A command that other programs depend on.
@@ -195,6 +199,8 @@ impl Command {
             #[cfg(feature = "spool")]
             Self::Spool(args) => args.dead_letters,
             Self::Top(args) => !args.once,
+            #[cfg(feature = "store-upgrade")]
+            Self::UpgradeStore(_) => false,
             #[cfg(feature = "server")]
             Self::Gateway(args) => !args.check,
             #[cfg(feature = "server")]
@@ -302,6 +308,8 @@ fn carry_out(command: Command, output: &mut Output) -> Result<(), Stop> {
         Command::Decode(args) => decode::run(&args, output),
         #[cfg(feature = "spool")]
         Command::Spool(args) => spool::run(&args, output),
+        #[cfg(feature = "store-upgrade")]
+        Command::UpgradeStore(args) => upgrade_store::run(&args, output),
         Command::Explain(args) => explain::run(&args, output),
         #[cfg(feature = "server")]
         Command::Keys(args) => keys::run(&args, output),

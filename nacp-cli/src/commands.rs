@@ -43,6 +43,8 @@ pub(crate) mod submit;
 #[cfg(test)]
 mod timeout_tests;
 pub(crate) mod top;
+#[cfg(feature = "store-upgrade")]
+pub(crate) mod upgrade_store;
 pub(crate) mod watch;
 #[cfg(feature = "server")]
 pub(crate) mod work;

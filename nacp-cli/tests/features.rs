@@ -142,6 +142,11 @@ fn an_omitted_command_names_the_install_command() {
     folder.assert_needs("help hub", "server", HAS_SERVER);
     folder.assert_needs("mcp --help", "mcp", cfg!(feature = "mcp"));
     folder.assert_needs("spool --help", "spool", cfg!(feature = "spool"));
+    folder.assert_needs(
+        "upgrade-store --help",
+        "store-upgrade",
+        cfg!(feature = "store-upgrade"),
+    );
 }
 
 #[test]

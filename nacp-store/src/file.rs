@@ -5,13 +5,16 @@ mod disk;
 mod engine;
 mod error;
 mod export;
+#[cfg(feature = "upgrade")]
+mod format_2;
 mod header;
 mod locked;
 mod open;
 mod overlay;
 mod read_ahead;
+mod reserve;
 mod space;
-mod tables;
+mod table;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -63,8 +66,8 @@ pub struct JobStore {
 impl JobStore {
     /// Opens the store, or creates it with mode 0600 if the file is missing or empty. Symbolic links are followed.
     ///
-    /// Blocks while it verifies the checksums of all stored data, and while it compacts a file that is mostly unused. A file
-    /// in redb format 2 is upgraded to format 3 and restricted to mode 0600. The process can be killed at any point without
+    /// Blocks while it verifies the checksums of all stored data, and while it compacts a file that is mostly unused. With the
+    /// feature `upgrade`, a file of nacp 0.2.0 is converted and restricted to mode 0600. The process can be killed at any point without
     /// losing data.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! `JobStore` on real files, and the conformance suite itself.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Barrier;
@@ -117,28 +118,30 @@ async fn the_conformance_suite_finds_an_unnoticed_rewind() {
 #[tokio::test]
 async fn a_truncated_file_is_damaged() {
     let (_directory, path) = scratch();
-    let whole = fill(&path).await;
-    let mut rng = ChaCha8Rng::seed_from_u64(1);
-    let random = (0..40).map(|_| 1 + rng.next_u32() as usize % (whole.len() - 1));
-    for len in random.chain([1, 9, 319, 320, 4096, whole.len() - 4096, whole.len() - 1]) {
-        assert_eq!(
-            refusal(&path, &whole[..len]),
-            OpenErrorKind::Damaged,
-            "{len}"
-        );
+    for whole in new_and_migrated().await {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let random = (0..40).map(|_| 1 + rng.next_u32() as usize % (whole.len() - 1));
+        for len in random.chain([1, 9, 319, 320, 4096, whole.len() - 4096, whole.len() - 1]) {
+            assert_eq!(
+                refusal(&path, &whole[..len]),
+                OpenErrorKind::Damaged,
+                "{len}"
+            );
+        }
     }
 }
 
 #[tokio::test]
 async fn a_changed_value_is_damage() {
     let (_directory, path) = scratch();
-    let mut bytes = fill(&path).await;
-    let at = bytes
-        .windows(7)
-        .position(|bytes| bytes == b"pay 100")
-        .unwrap();
-    bytes[at + 4] = b'9';
-    assert_eq!(refusal(&path, &bytes), OpenErrorKind::Damaged);
+    for mut bytes in new_and_migrated().await {
+        let at = bytes
+            .windows(7)
+            .position(|bytes| bytes == b"pay 100")
+            .unwrap();
+        bytes[at + 4] = b'9';
+        assert_eq!(refusal(&path, &bytes), OpenErrorKind::Damaged);
+    }
 }
 
 #[tokio::test]
@@ -150,50 +153,81 @@ async fn newer_formats_and_other_files_are_refused() {
     assert_eq!(refusal(&path, b"notes\n"), OpenErrorKind::NotAStore);
 }
 
-#[test]
-fn a_file_of_redb_3_is_an_unsupported_format() {
-    let (_directory, path) = scratch();
-    drop(redb3::Database::create(&path).unwrap());
-    let bytes = fs::read(&path).unwrap();
-    assert_eq!(refusal(&path, &bytes), OpenErrorKind::UnsupportedFormat);
-}
-
 #[tokio::test]
-async fn a_store_that_redb_3_has_written_to_is_an_unsupported_format() {
+async fn a_store_and_a_program_with_plain_redb_exclude_each_other_in_both_orders() {
     let (_directory, path) = scratch();
     fill(&path).await;
-    let database = redb3::Database::open(&path).unwrap();
-    let transaction = database.begin_write().unwrap();
-    let jobs = redb3::TableDefinition::<&[u8], &[u8]>::new("jobs");
-    let mut table = transaction.open_table(jobs).unwrap();
-    table.insert(&b"key"[..], &b"pay 200"[..]).unwrap();
-    drop(table);
-    transaction.commit().unwrap();
+    let is_locked = || JobStore::open(&path).unwrap_err().kind == OpenErrorKind::Locked;
+    let database = redb::Database::open(&path).unwrap();
+    assert!(is_locked());
     drop(database);
-    let bytes = fs::read(&path).unwrap();
-    assert_eq!(refusal(&path, &bytes), OpenErrorKind::UnsupportedFormat);
+    let database = redb::ReadOnlyDatabase::open(&path).unwrap();
+    assert!(is_locked());
+    drop(database);
+    let store = JobStore::open(&path).unwrap();
+    assert_matches!(
+        redb::Database::open(&path),
+        Err(redb::DatabaseError::DatabaseAlreadyOpen)
+    );
+    assert_matches!(
+        redb2::Database::open(&path),
+        Err(redb2::DatabaseError::DatabaseAlreadyOpen)
+    );
+    let mut sharing = redb::Builder::new();
+    sharing.set_concurrency_mode(redb::ConcurrencyMode::MultiWriter);
+    assert!(sharing.open(&path).is_err());
+    assert_eq!(store.load().await.unwrap(), filled());
+
+    let (_directory, path) = scratch();
+    let _database = redb2::Database::create(&path).unwrap();
+    assert_eq!(
+        JobStore::open(&path).unwrap_err().kind,
+        OpenErrorKind::Locked
+    );
+}
+
+#[derive(Clone, Copy)]
+enum Writer {
+    Format2,
+    Redb2,
+    Redb5,
 }
 
 /// Returns another program's redb file, whose tables have bytes as keys, or strings if `is_typed`.
-fn foreign(tables: &[&str], is_typed: bool, is_format_3: bool) -> Vec<u8> {
+fn foreign(tables: &[&str], is_typed: bool, writer: Writer) -> Vec<u8> {
     let (_directory, path) = scratch();
-    let database = redb::Database::builder()
-        .create_with_file_format_v3(is_format_3)
-        .create(&path)
-        .unwrap();
-    let transaction = database.begin_write().unwrap();
-    for name in tables {
-        if is_typed {
-            let table = redb::TableDefinition::<&str, &[u8]>::new(name);
-            transaction.open_table(table).unwrap();
-        } else {
-            let table = redb::TableDefinition::<&[u8], &[u8]>::new(name);
-            transaction.open_table(table).unwrap();
-        }
+    macro_rules! create_tables {
+        ($redb:ident, $builder:expr) => {{
+            let database = $builder.create(&path).unwrap();
+            let transaction = database.begin_write().unwrap();
+            for name in tables {
+                if is_typed {
+                    let table = $redb::TableDefinition::<&str, &[u8]>::new(name);
+                    transaction.open_table(table).unwrap();
+                } else {
+                    let table = $redb::TableDefinition::<&[u8], &[u8]>::new(name);
+                    transaction.open_table(table).unwrap();
+                }
+            }
+            transaction.commit().unwrap();
+        }};
     }
-    transaction.commit().unwrap();
-    drop(database);
+    match writer {
+        Writer::Format2 => create_tables!(redb2, redb2::Builder::new()),
+        Writer::Redb2 => create_tables!(
+            redb2,
+            redb2::Builder::new().create_with_file_format_v3(true)
+        ),
+        Writer::Redb5 => create_tables!(redb, redb::Builder::new()),
+    }
     fs::read(path).unwrap()
+}
+
+/// Returns the bytes of a new store and of one that redb 2 has created. Both hold [`filled`].
+async fn new_and_migrated() -> [Vec<u8>; 2] {
+    let ((_directory, new), (_other, migrated)) = (scratch(), scratch());
+    fs::write(&migrated, foreign(&["jobs"], false, Writer::Redb2)).unwrap();
+    [fill(&new).await, fill(&migrated).await]
 }
 
 #[test]
@@ -205,8 +239,8 @@ fn another_programs_redb_file_is_never_written_to() {
         (&["jobs", "users"], false),
         (&["jobs"], true),
     ] {
-        for is_format_3 in [false, true] {
-            let bytes = foreign(tables, is_typed, is_format_3);
+        for writer in [Writer::Format2, Writer::Redb2, Writer::Redb5] {
+            let bytes = foreign(tables, is_typed, writer);
             assert_eq!(refusal(&path, &bytes), OpenErrorKind::NotAStore);
         }
     }
@@ -218,7 +252,11 @@ async fn verifying_changes_nothing() {
     let missing = JobStore::verify(&path).unwrap_err().kind;
     assert_eq!(missing, OpenErrorKind::Io(std::io::ErrorKind::NotFound));
     assert_eq!(names(&directory), [""; 0]);
-    for bytes in [fill(&path).await, foreign(&["jobs"], false, false), vec![]] {
+    for bytes in [
+        fill(&path).await,
+        foreign(&["jobs"], false, Writer::Format2),
+        vec![],
+    ] {
         fs::write(&path, &bytes).unwrap();
         JobStore::verify(&path).unwrap();
         assert!(fs::read(&path).unwrap() == bytes);
@@ -252,7 +290,7 @@ async fn inspected(contents: &[u8]) -> Entries {
 async fn inspecting_reads_a_file_without_changing_upgrading_or_initializing_it() {
     let (_directory, path) = scratch();
     assert_eq!(inspected(&fill(&path).await).await, filled());
-    for bytes in [foreign(&["jobs"], false, false), vec![]] {
+    for bytes in [foreign(&["jobs"], false, Writer::Format2), vec![]] {
         assert_eq!(inspected(&bytes).await, Entries::new());
     }
 }
@@ -342,7 +380,7 @@ async fn a_backup_replaces_neither_an_open_store_nor_another_programs_file() {
     fs::hard_link(&path, file("link")).unwrap();
     fs::hard_link(&path, file("x.partial")).unwrap();
     fs::write(file("notes"), "notes").unwrap();
-    fs::write(file("users"), foreign(&["users"], false, true)).unwrap();
+    fs::write(file("users"), foreign(&["users"], false, Writer::Redb5)).unwrap();
     for (name, cause) in [
         ("jobs.redb", "is open as a store"),
         ("link", "is open as a store"),

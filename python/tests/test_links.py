@@ -1,10 +1,11 @@
 """Direct connections, gateways, events, TLS and credentials."""
 
+import gzip
 import sys
 
 import pytest
 import tasks
-from conftest import CLI, PATIENCE, complete, until
+from conftest import CLI, PATIENCE, ROOT, complete, until
 
 import nacp
 
@@ -116,6 +117,18 @@ def test_a_hub_with_certificates_and_secrets_accepts_either(farm):
         with pytest.raises(nacp.ConnectError) as raised:
             nacp.connect(hub.target, name="stranger", tls=ca, auth="one")
         assert raised.value.reason == "unauthorized"
+
+
+def test_a_store_of_0_2_0_is_left_unchanged_until_the_command_that_the_error_names_has_run(farm):
+    path = farm.folder / "worker.redb"
+    saved = gzip.decompress((ROOT / "tests/compat/store/0.2.0/killed.redb.gz").read_bytes())
+    path.write_bytes(saved)
+    work = [sys.executable, "-m", "nacp", "work", "tasks:app", "--listen", "127.0.0.1:0", "--store", path.name]
+    refused = farm.start(*work, stderr=-1)
+    assert "convert it once with `nacp-cli upgrade-store FILE`" in refused.stderr.read()
+    assert (refused.wait() != 0, path.read_bytes() == saved) == (True, True)
+    assert farm.start(CLI, "upgrade-store", path.name).wait() == 0
+    assert any("listening on" in line for line in farm.start(*work, stderr=-1).stderr)
 
 
 def test_a_workers_own_store_resumes_a_job_after_a_kill(farm, reserved_address):

@@ -150,7 +150,9 @@ fn released_features_can_be_selected_at_the_root_without_a_package() {
     let facade = tree.lines().find_map(|line| line.strip_prefix("nacp "));
     assert_eq!(
         facade,
-        Some("cron,deflate,hub,macros,metrics,postgres,schema,store,streamable-http,tls,tower,ws")
+        Some(
+            "cron,deflate,hub,macros,metrics,postgres,schema,store,store-upgrade,streamable-http,tls,tower,ws"
+        )
     );
 }
 

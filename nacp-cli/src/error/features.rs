@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 const INSTALL: &str = "cargo install --locked --path nacp-cli";
 
 /// Each feature, whether this build has it, and the commands that it adds.
-const FEATURES: [(&str, bool, &[&str]); 8] = [
+const FEATURES: [(&str, bool, &[&str]); 9] = [
     (
         "server",
         cfg!(feature = "server"),
@@ -14,6 +14,11 @@ const FEATURES: [(&str, bool, &[&str]); 8] = [
     ),
     ("mcp", cfg!(feature = "mcp"), &["mcp"]),
     ("spool", cfg!(feature = "spool"), &["spool"]),
+    (
+        "store-upgrade",
+        cfg!(feature = "store-upgrade"),
+        &["upgrade-store"],
+    ),
     ("postgres", cfg!(feature = "postgres"), &[]),
     ("nats", cfg!(feature = "nats"), &[]),
     ("validation", cfg!(feature = "validation"), &[]),

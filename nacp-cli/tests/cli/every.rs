@@ -3,9 +3,11 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
 
+use flate2::read::GzDecoder;
 use insta::{Settings, assert_snapshot};
 use nacp::proto::Body;
 use serde_json::Value;
@@ -266,6 +268,8 @@ const CASES: &[Case] = &[
         .table(),
     Case::new("decode", &["decode", "-x", "a1616101 01"]),
     Case::new("decode, failed", &["decode", "-x", "a161"]).fails(7),
+    Case::new("upgrade-store", &["upgrade-store", "OLD_STORE"]),
+    Case::new("upgrade-store, failed", &["upgrade-store", "NEW_STORE"]).fails(8),
     Case::new("man", &["man"]),
     Case::new("man, failed", &["man", "--dir", "/dev/null/man"]).fails(8),
 ];
@@ -346,6 +350,7 @@ impl World {
             "SPOOL" => self.spool.clone(),
             "FOLDER" => folder(),
             "NEW_STORE" => folder() + "/jobs.redb",
+            "OLD_STORE" => old_store(),
             "CONFIG" => config(),
             other => other.to_owned(),
         };
@@ -406,6 +411,18 @@ pub(crate) fn folder() -> String {
     let folder = TempDir::with_prefix("nacp-cli-folder-").unwrap();
     let path = folder.path().display().to_string();
     MADE.with_borrow_mut(|made| made.push(folder));
+    path
+}
+
+/// A worker's store of 0.2.0.
+fn old_store() -> String {
+    let path = format!("{}/jobs.redb", folder());
+    let packed = File::open("../tests/compat/store/0.2.0/killed.redb.gz").unwrap();
+    std::io::copy(
+        &mut GzDecoder::new(packed),
+        &mut File::create(&path).unwrap(),
+    )
+    .unwrap();
     path
 }
 

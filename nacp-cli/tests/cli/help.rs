@@ -15,7 +15,7 @@ fn help(args: &[&str]) -> Run {
 }
 
 /// The commands that the front page does not list.
-pub(crate) const UNLISTED: [&str; 4] = ["check", "decode", "ping", "top"];
+pub(crate) const UNLISTED: [&str; 5] = ["check", "decode", "ping", "top", "upgrade-store"];
 
 /// The commands there are, as the program lists them.
 pub(crate) fn commands() -> Vec<String> {

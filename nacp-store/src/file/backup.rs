@@ -5,15 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use redb::StorageBackend as _;
-
 use super::disk::Disk;
-use super::engine::{apply, builder, contain_panic};
+use super::engine::contain_panic;
 use super::error::Fault;
-use super::header::Header;
 use super::locked::{LockedFile, sync_directory};
 use super::open::is_blank;
-use super::tables::check_tables;
+use super::table::{apply, builder};
+use super::verify::identify;
 use crate::storage::Change;
 
 /// Committing in steps bounds memory, and avoids one large `fsync` behind which the store's own would wait.
@@ -36,7 +34,7 @@ pub(super) fn write(
         fs::remove_file(&partial)?;
     }
     let file = LockedFile::open(&partial, LockedFile::options().create_new(true))?;
-    let result = contain_panic(|| fill(&Disk(file.clone()), next_chunk));
+    let result = contain_panic(|| fill(Disk(file.clone()), next_chunk));
     // Another process may have removed it before it was locked.
     file.check_path()?;
     let result = result.and_then(|()| Ok(fs::rename(&partial, &path)?));
@@ -69,7 +67,7 @@ fn check_replaceable(path: &Path) -> Result<(), Fault> {
     if is_blank(&disk)? {
         return Ok(());
     }
-    match Header::read(&disk).and_then(|header| check_tables(&disk, &header.primary())) {
+    match contain_panic(|| identify(&disk)) {
         Err(Fault::Damaged(_)) => Ok(()),
         result => result,
     }
@@ -88,10 +86,10 @@ fn lock_existing(path: &Path) -> Result<Option<Arc<LockedFile>>, Fault> {
 }
 
 fn fill(
-    disk: &Disk,
+    disk: Disk,
     mut next_chunk: impl FnMut() -> Result<Option<Vec<Change>>, Fault>,
 ) -> Result<(), Fault> {
-    let database = builder().create_with_backend(disk.clone())?;
+    let database = builder().create_with_backend(disk)?;
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while let Some(chunk) = next_chunk()? {
         for (key, value) in &chunk {
@@ -104,13 +102,6 @@ fn fill(
         }
     }
     apply(&database, &batch)?;
-    drop(database);
-    disk.sync_data(false)?;
-    // Closing reports no errors. If it failed, damage to the last commit could pass for a torn write, and yield half a copy.
-    if Header::read(disk)?.may_be_torn() {
-        return Err(
-            io::Error::other("the copy could not be closed; its volume may be full").into(),
-        );
-    }
-    Ok(())
+    // In a file that is not closed, damage to the last commit could pass for a torn write, and yield half a copy.
+    Ok(database.close()?)
 }

@@ -1,19 +1,31 @@
+//! The file as the store and redb see it.
+
+use std::fmt::Debug;
 use std::io;
-use std::ops::Range;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 
-use redb::StorageBackend;
+use redb::BackendError;
 
-/// Asking for the file's length would double the system calls of a read of at most so many bytes.
-const SHORT_READ: usize = 64 << 10;
+/// A file, or a layer around one. The defaults suit a file whose blocks cannot be allocated or freed.
+pub(super) trait Device: Debug + Send + Sync + 'static {
+    fn len(&self) -> io::Result<u64>;
 
-/// A file whose blocks can be allocated and freed without changing its length. The defaults suit one that cannot.
-pub(super) trait Device: StorageBackend {
-    /// Returns the blocks of `range` to the file system, if possible. Their contents are lost.
+    /// Fails with `UnexpectedEof` beyond the end.
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()>;
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+
+    /// Unless the file grows, this also frees all blocks beyond its end.
+    fn set_len(&self, len: u64) -> io::Result<()>;
+
+    fn sync(&self) -> io::Result<()>;
+
+    /// Returns the blocks of `range`, within the file, to the file system if possible. Their contents are lost.
     fn release(&self, _range: Range<u64>) {}
 
-    /// Allocates the blocks of `range`, if possible. Fails only if the volume is full.
-    fn reserve(&self, _range: Range<u64>) -> io::Result<()> {
+    /// Allocates the blocks of `range` if possible, without changing the file's length. Fails only if the volume is full.
+    fn allocate(&self, _range: Range<u64>) -> io::Result<()> {
         Ok(())
     }
 
@@ -21,45 +33,45 @@ pub(super) trait Device: StorageBackend {
     fn prefetch(&self, _range: Range<u64>) {}
 }
 
-impl Device for redb::backends::InMemoryBackend {}
-
-/// A shared handle to the locked file. It outlives each `Database`, so reopening never releases the lock.
+/// A shared handle to a device. It outlives each `Database`, and offers redb no locks, so reopening never releases the file.
 #[derive(Debug, Clone)]
 pub(super) struct Disk(pub(super) Arc<dyn Device>);
 
-impl StorageBackend for Disk {
-    fn len(&self) -> io::Result<u64> {
-        self.0.len()
+impl Disk {
+    /// Returns `len` bytes from the start, or all of a shorter file.
+    pub(super) fn head(&self, len: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; self.0.len()?.min(len as u64) as usize];
+        self.0.read(0, &mut bytes)?;
+        Ok(bytes)
+    }
+}
+
+impl Deref for Disk {
+    type Target = dyn Device;
+
+    fn deref(&self) -> &Self::Target {
+        &*self.0
+    }
+}
+
+impl redb::StorageBackend for Disk {
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.0.len()?)
     }
 
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let check = || match offset.saturating_add(len as u64) > self.len()? {
-            true => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
-            false => Ok(()),
-        };
-        // redb allocates `len` bytes before reading, and on Windows it loops forever at the end of the file.
-        if len > SHORT_READ || !cfg!(unix) {
-            check()?;
-        }
-        let read = self.0.read(offset, len);
-        read.or_else(|error| check().and(Err(error)))
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.0.read(offset, bytes)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        let grows = len > self.len()?;
-        self.0.set_len(len)?;
-        // The next header declares this length. If only the header survived a power failure, the file would look truncated.
-        if grows {
-            self.0.sync_data(false)?;
-        }
-        Ok(())
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.0.set_len(len)?)
     }
 
-    fn sync_data(&self, eventual: bool) -> io::Result<()> {
-        self.0.sync_data(eventual)
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.0.sync()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write(offset, data)
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.0.write(offset, bytes)?)
     }
 }

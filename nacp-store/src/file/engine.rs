@@ -1,22 +1,20 @@
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use redb::{Database, ReadableTable as _, StorageBackend as _};
+use redb::{CompactionMode, Database, ReadableDatabase as _, ReadableTable as _};
 
 use super::disk::Disk;
 use super::error::Fault;
 use super::export::{Export, Snapshot};
-use super::header::{Commit, Header, UNUSED};
-use super::space::UsedPages;
-use super::tables::JOBS;
-use super::verify::{latest_commit, recover_primary};
+use super::header::{Commit, Header};
+use super::reserve::Reserve;
+use super::table::{JOBS, apply};
+use super::verify::Verified;
 use super::watch::Watch;
 use crate::storage::{Change, Entries};
-
-/// redb's default of 1 GiB would mostly duplicate the operating system's cache, in memory that cannot be reclaimed.
-const CACHE_BYTES: usize = 16 << 20;
 
 /// A count has at most so many bytes, and the record of any job has more.
 const COUNT_BYTES: usize = 64;
@@ -32,6 +30,8 @@ const COMPACTION_SLACK: u64 = 8 << 20;
 #[derive(Debug)]
 pub(super) struct Engine {
     watch: Arc<Watch>,
+    reserve: Arc<Reserve>,
+    /// The file, through both of them.
     disk: Disk,
     /// `None` after a failure, because redb refuses all further work until it is reopened.
     session: Option<Session>,
@@ -42,8 +42,6 @@ pub(super) struct Engine {
     used_bytes: u64,
     /// Whether the volume was full and no write has succeeded since.
     is_full: bool,
-    /// Whether [`UNUSED`] is allocated. Deleting needs new pages too, so this space is held back for it.
-    has_reserve: bool,
 }
 
 /// A snapshot keeps redb's state alive, so it must not outlast its database.
@@ -54,11 +52,6 @@ struct Session {
 }
 
 impl Engine {
-    /// Writes an empty store to an empty disk.
-    pub(super) fn format(disk: Disk) -> Result<(), Fault> {
-        apply(&builder().create_with_backend(disk)?, &[])
-    }
-
     /// Verifies and opens a store, upgrades it to format 3, and frees unused space.
     pub(super) fn open(disk: Disk) -> Result<Self, Fault> {
         let mut engine = Self::open_uncompacted(disk)?;
@@ -70,18 +63,20 @@ impl Engine {
 
     pub(super) fn open_uncompacted(disk: Disk) -> Result<Self, Fault> {
         let watch = Arc::new(Watch::new(disk));
+        let reserve = Arc::new(Reserve::new(Disk(watch.clone())));
         let mut engine = Self {
-            disk: Disk(watch.clone()),
+            disk: Disk(reserve.clone()),
             watch,
+            reserve,
             session: None,
             rollback: None,
             export: None,
             used_bytes: 0,
             is_full: false,
-            has_reserve: false,
         };
-        engine.session = contain_panic(|| engine.recover_quickly())?;
-        engine.run(|_, session| Ok(session.database.upgrade()?))?;
+        engine.run(|_, _| Ok(()))?;
+        // A store must open on a full volume too.
+        let _ = engine.reserve.hold();
         Ok(engine)
     }
 
@@ -89,11 +84,8 @@ impl Engine {
     pub(super) fn compact(&mut self) -> Result<(), Fault> {
         let before = self.disk.len()?;
         let compacted = self.run(|this, session| {
-            let result = session.database.compact().map_err(Fault::from);
-            if matches!(result, Err(Fault::Io(_))) {
-                this.rollback = this.watch.synced();
-            }
-            result
+            let result = session.database.compact(CompactionMode::Balanced);
+            result.map_err(|error| this.abandon(error.into()))
         });
         // Reopening releases the pages that the data has left.
         self.session = None;
@@ -112,7 +104,10 @@ impl Engine {
     }
 
     pub(super) fn load(&mut self) -> Result<Entries, Fault> {
-        self.run(|_, session| read_all(&session.database))
+        self.run(|_, session| {
+            let table = session.database.begin_read()?.open_table(JOBS)?;
+            collect(table.iter()?, usize::MAX)
+        })
     }
 
     pub(super) fn get(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
@@ -152,42 +147,46 @@ impl Engine {
         result?;
         self.is_full = false;
         // The batch is durable with or without the seal.
-        let _ = Header::read(&self.disk).and_then(|header| header.seal(&self.disk));
+        if let Ok(header) = Header::read(&self.disk) {
+            let _ = header.seal(&self.disk);
+        }
         Ok(())
     }
 
     fn commit(&mut self, changes: &[Change], is_freeing: bool) -> Result<(), Fault> {
-        self.run(|this, session| {
+        let mut is_durable = false;
+        let result = self.run(|this, session| {
             let written = this.watch.written();
             session
                 .snapshot
                 .take_if(|snapshot| snapshot.is_expired(written));
-            let is_making_room = is_freeing && this.is_full;
-            if is_making_room {
-                this.disk.0.release(UNUSED);
-                this.has_reserve = false;
-            } else if !is_freeing && !this.has_reserve {
-                this.disk.0.reserve(UNUSED)?;
-                this.has_reserve = true;
+            let mut changes = Cow::Borrowed(changes);
+            if !is_freeing {
+                this.reserve.hold()?;
+            } else if this.is_full {
+                this.reserve.spend()?;
+                changes = largest_first(&session.database, &changes)?.into();
             }
-            let previous = Header::read(&this.disk)?.primary();
-            let result = if is_making_room {
-                apply(
-                    &session.database,
-                    &largest_first(&session.database, changes)?,
-                )
-            } else {
-                apply(&session.database, changes)
-            };
-            // After an I/O error redb writes nothing more, so the previous commit stays intact. In every other case it may
-            // reuse that commit's pages, even while closing.
-            if matches!(result, Err(Fault::Io(_))) {
-                this.rollback = Some(previous);
-                // In case the process exits now. If this fails, the next operation repeats it.
-                let _ = this.roll_back();
-            }
-            result
-        })
+            let previous = this.watch.synced();
+            apply(&session.database, &changes).map_err(|fault| {
+                // After the sync, redb shrinks the file and reuses the previous commit's pages. A failure there cannot undo the batch.
+                is_durable = this.watch.synced() != previous;
+                this.abandon(fault)
+            })
+        });
+        if is_durable { Ok(()) } else { result }
+    }
+
+    /// Returns the file to its last synced commit, if `fault` may have left a later one.
+    fn abandon(&mut self, fault: Fault) -> Fault {
+        // After an I/O error redb writes nothing more, so that commit stays intact. In every other case it may reuse the commit's
+        // pages, even while closing.
+        if matches!(fault, Fault::Io(_)) {
+            self.rollback = self.watch.synced();
+            // In case the process exits now. If this fails, the next operation repeats it.
+            let _ = self.roll_back();
+        }
+        fault
     }
 
     /// Returns the next chunk of an export, which the first call starts, or `None` once it is complete.
@@ -239,36 +238,14 @@ impl Engine {
 
     fn recover(&mut self) -> Result<Session, Fault> {
         self.roll_back()?;
-        let (commit, used) = latest_commit(&self.disk)?;
-        adopt(&self.disk, &commit, &used, self.is_full)?;
-        self.start_session(&used)
-    }
-
-    /// A quicker way to the first session on a file that was not closed. Without a result, [`recover`](Self::recover) must follow.
-    fn recover_quickly(&mut self) -> Result<Option<Session>, Fault> {
-        let disk = self.disk.clone();
-        let adopt = move |commit: &Commit, used: &UsedPages| adopt(&disk, commit, used, false);
-        let Some((database, used)) = recover_primary(&self.disk, adopt)? else {
-            return Ok(None);
-        };
-        // With its free-page maps stored, the file reopens at once with a full cache. They may not fit.
-        let previous = Header::read(&self.disk)?.primary();
-        let mut transaction = database.begin_write()?;
-        transaction.set_quick_repair(true);
-        if let Err(fault) = transaction.commit().map_err(Fault::from) {
-            self.rollback = matches!(fault, Fault::Io(_)).then_some(previous);
-            self.is_full = fault.is_full();
-            return Ok(None);
-        }
-        drop(database);
-        self.start_session(&used).map(Some)
-    }
-
-    fn start_session(&mut self, used: &UsedPages) -> Result<Session, Fault> {
+        let (database, used) = Verified::latest(&self.disk)?.adopt()?;
         self.used_bytes = used.bytes();
+        used.gaps(self.disk.len()?)
+            .filter(|gap| self.is_full || gap.end - gap.start >= LONG_GAP)
+            .for_each(|gap| self.disk.release(gap));
         Ok(Session {
             snapshot: None,
-            database: builder().create_with_backend(self.disk.clone())?,
+            database,
         })
     }
 
@@ -276,7 +253,7 @@ impl Engine {
     fn roll_back(&mut self) -> Result<(), Fault> {
         if let Some(commit) = &self.rollback {
             Header::read(&self.disk)?.pinned(commit).seal(&self.disk)?;
-            self.disk.sync_data(false)?;
+            self.disk.sync()?;
             self.rollback = None;
         }
         Ok(())
@@ -288,30 +265,6 @@ impl Drop for Engine {
         // Closing the database writes to the file, which a failed check prevents.
         let _ = self.check();
     }
-}
-
-/// Makes a verified commit the only one, and releases the space that it does not use.
-fn adopt(disk: &Disk, commit: &Commit, used: &UsedPages, is_full: bool) -> Result<(), Fault> {
-    // The previous process may have been killed before it synced this commit.
-    disk.sync_data(false)?;
-    Header::read(disk)?.pinned(commit).seal(disk)?;
-    // Format 2 keeps its free-page maps outside the commit.
-    if commit.format() == 3 {
-        // No other commit may be recoverable once its pages are gone.
-        disk.sync_data(false)?;
-        used.gaps(disk.len()?)
-            .filter(|gap| is_full || gap.end - gap.start >= LONG_GAP)
-            .for_each(|gap| disk.0.release(gap));
-    }
-    Ok(())
-}
-
-pub(super) fn builder() -> redb::Builder {
-    let mut builder = Database::builder();
-    builder
-        .create_with_file_format_v3(true)
-        .set_cache_size(CACHE_BYTES);
-    builder
 }
 
 /// Returns whether a write may use the reserve: it deletes, and stores no more than counts of what it has deleted.
@@ -339,11 +292,6 @@ fn largest_first(database: &Database, changes: &[Change]) -> Result<Vec<Change>,
         .collect())
 }
 
-pub(super) fn read_all(database: &Database) -> Result<Entries, Fault> {
-    let table = database.begin_read()?.open_table(JOBS)?;
-    collect(table.iter()?, usize::MAX)
-}
-
 fn collect(
     range: redb::Range<'_, &'static [u8], &'static [u8]>,
     limit: usize,
@@ -354,19 +302,6 @@ fn collect(
         entries.push((key.value().to_vec(), value.value().to_vec()));
     }
     Ok(entries)
-}
-
-pub(super) fn apply(database: &Database, changes: &[Change]) -> Result<(), Fault> {
-    let transaction = database.begin_write()?;
-    let mut table = transaction.open_table(JOBS)?;
-    for (key, value) in changes {
-        match value {
-            Some(value) => table.insert(key.as_slice(), value.as_slice())?,
-            None => table.remove(key.as_slice())?,
-        };
-    }
-    drop(table);
-    Ok(transaction.commit()?)
 }
 
 /// The detail of a fault that redb reported by panicking.

@@ -27,7 +27,7 @@ pub enum OpenErrorKind {
     NotAStore,
     /// The file is truncated or corrupt.
     Damaged,
-    /// This release does not support the file's format version.
+    /// This release does not support the file's format version, or needs the feature `upgrade` for it.
     UnsupportedFormat,
     /// The operating system reported an error.
     Io(io::ErrorKind),
@@ -42,7 +42,9 @@ impl OpenError {
                 Fault::Locked | Fault::InUse(_) => OpenErrorKind::Locked,
                 Fault::NotAStore => OpenErrorKind::NotAStore,
                 Fault::Damaged(_) => OpenErrorKind::Damaged,
-                Fault::UnsupportedFormat(_) | Fault::NewerRedb => OpenErrorKind::UnsupportedFormat,
+                Fault::UnsupportedFormat(_) | Fault::NotUpgraded => {
+                    OpenErrorKind::UnsupportedFormat
+                }
                 Fault::Io(error) => OpenErrorKind::Io(error.kind()),
                 Fault::Unlinked | Fault::Overwritten | Fault::Overtaken | Fault::Other(_) => {
                     OpenErrorKind::Io(io::ErrorKind::Other)
@@ -82,8 +84,10 @@ pub(super) enum Fault {
     Damaged(String),
     #[error("the file has format {0}, but this release supports only formats 2 and 3")]
     UnsupportedFormat(u8),
-    #[error("the file was written by redb 3 or later, whose format this release does not support")]
-    NewerRedb,
+    #[error(
+        "the file has the format of nacp 0.2.0: convert it once with `nacp-cli upgrade-store FILE`"
+    )]
+    NotUpgraded,
     #[error("{} is open as a store or for another backup", .0.display())]
     InUse(PathBuf),
     #[error(
@@ -107,6 +111,14 @@ impl Fault {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         matches!(self, Self::Io(error) if matches!(error.kind(), StorageFull | QuotaExceeded))
     }
+
+    /// While a file is verified, only a damaged page number leads beyond its end.
+    pub(super) fn short_read_as_damage(self) -> Self {
+        if matches!(&self, Self::Io(error) if error.kind() == io::ErrorKind::UnexpectedEof) {
+            return Self::Damaged("a page lies beyond its end".into());
+        }
+        self
+    }
 }
 
 impl<E: Into<redb::Error>> From<E> for Fault {
@@ -117,9 +129,12 @@ impl<E: Into<redb::Error>> From<E> for Fault {
     fn from(error: E) -> Self {
         use redb::Error;
         match error.into() {
-            Error::DatabaseAlreadyOpen => Self::Locked,
-            Error::TableDoesNotExist(_) | Error::TableTypeMismatch { .. } => Self::NotAStore,
+            Error::TableDoesNotExist(_)
+            | Error::TableIsMultimap(_)
+            | Error::TableTypeMismatch(_)
+            | Error::TypeDefinitionChanged(_) => Self::NotAStore,
             Error::Corrupted(detail) => Self::Damaged(detail),
+            Error::UpgradeRequired(2) => Self::NotUpgraded,
             Error::UpgradeRequired(format) => Self::UnsupportedFormat(format),
             Error::Io(error) => Self::Io(error),
             error @ Error::PreviousIo => Self::Io(io::Error::other(error.to_string())),

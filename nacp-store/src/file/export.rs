@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use redb::{Database, ReadOnlyTable, ReadableTable as _};
+use redb::{Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _};
 
 use super::error::Fault;
-use super::tables::JOBS;
+use super::table::JOBS;
 use crate::storage::Change;
 
 /// A chunk delays the store's other operations. It ends once it has so many entries or bytes.
@@ -122,7 +122,7 @@ impl Export {
         let last = self.last.as_deref().unwrap_or_default();
         let range = (cursor.as_ref().map(Vec::as_slice), Bound::Included(last));
         let (mut chunk, mut bytes) = (Vec::new(), 0);
-        for (count, entry) in (1..).zip(table.range::<&[u8]>(range)?) {
+        for (count, entry) in (1..).zip(table.range(range)?) {
             let (key, value) = entry?;
             let (key, value) = (key.value(), value.value());
             if !self.changed.contains(key) {

@@ -1,15 +1,15 @@
 //! A file that is locked against other processes.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 #[cfg(target_os = "linux")]
-use std::ops::Range;
+use std::ops::{Bound, Range};
 #[cfg(unix)]
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use redb::StorageBackend;
+use redb::StorageBackend as _;
 use redb::backends::FileBackend;
 #[cfg(target_os = "linux")]
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
@@ -43,11 +43,26 @@ impl LockedFile {
         if !file.metadata()?.is_file() {
             return Err(Fault::NotAStore);
         }
-        Ok(Arc::new(Self {
-            backend: FileBackend::new(file.try_clone()?)?,
+        let (backend, path) = (
+            FileBackend::new(file.try_clone()?),
+            std::path::absolute(path)?,
+        );
+        // The kind of lock that every release takes.
+        file.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => Fault::Locked,
+            TryLockError::Error(error) => error.into(),
+        })?;
+        let locked = Self {
+            backend,
             file,
-            path: std::path::absolute(path)?,
-        }))
+            path,
+        };
+        // A program that opens the file with redb 5 locks ranges of it, which on Linux are independent of that lock.
+        #[cfg(target_os = "linux")]
+        if let Ok(false) = (locked.backend).try_lock_range(Bound::Unbounded, Bound::Unbounded) {
+            return Err(Fault::Locked);
+        }
+        Ok(Arc::new(locked))
     }
 
     /// Fails if the path no longer leads to this file.
@@ -81,6 +96,14 @@ impl LockedFile {
     }
 }
 
+impl Drop for LockedFile {
+    fn drop(&mut self) {
+        // Closing alone would leave the locks to a child process that has been forked, and has not yet started its program.
+        let _ = self.backend.close();
+        let _ = self.file.unlock();
+    }
+}
+
 /// Makes the creation or renaming of a file durable.
 pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     // Other systems cannot open a directory.
@@ -92,51 +115,51 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-#[cfg(not(target_os = "linux"))]
-impl Device for LockedFile {}
-
-#[cfg(target_os = "linux")]
 impl Device for LockedFile {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.backend.len()?)
+    }
+
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        Ok(self.backend.read(offset, bytes)?)
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        Ok(self.backend.write(offset, bytes)?)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.file.set_len(len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    #[cfg(target_os = "linux")]
     fn release(&self, range: Range<u64>) {
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         // The blocks remain usable by the store.
         let _ = fallocate(&self.file, flags, range.start, range.end - range.start);
     }
 
-    fn reserve(&self, range: Range<u64>) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
         use rustix::io::Errno;
-        let flags = FallocateFlags::KEEP_SIZE;
-        match fallocate(&self.file, flags, range.start, range.end - range.start) {
+        use rustix::process::{Resource, getrlimit};
+        // tmpfs would answer a range beyond this limit with a fatal signal.
+        let limit = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);
+        let len = range.end.min(limit).saturating_sub(range.start);
+        match fallocate(&self.file, FallocateFlags::KEEP_SIZE, range.start, len) {
             Err(error @ (Errno::NOSPC | Errno::DQUOT)) => Err(error.into()),
             Ok(()) | Err(_) => Ok(()),
         }
     }
 
+    #[cfg(target_os = "linux")]
     fn prefetch(&self, range: Range<u64>) {
         let len = (range.end - range.start).try_into().ok();
         // The reads that follow report any error that matters.
         let _ = fadvise(&self.file, range.start, len, Advice::WillNeed);
-    }
-}
-
-impl StorageBackend for LockedFile {
-    fn len(&self) -> io::Result<u64> {
-        self.backend.len()
-    }
-
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        self.backend.read(offset, len)
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.backend.set_len(len)
-    }
-
-    fn sync_data(&self, eventual: bool) -> io::Result<()> {
-        self.backend.sync_data(eventual)
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.backend.write(offset, data)
     }
 }

@@ -3,22 +3,17 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use redb::StorageBackend as _;
-use redb::backends::InMemoryBackend;
-
 use super::disk::Disk;
 use super::engine::{Engine, contain_panic};
 use super::error::Fault;
-use super::header::{HEADER_LEN, Header, UNUSED};
+use super::header::{HEADER_LEN, Header};
 use super::locked::{LockedFile, sync_directory};
 use super::overlay::Overlay;
-use super::verify::latest_commit;
+use super::table::{apply, builder};
+use super::verify::Verified;
 
 /// Stands in for the header until a new store is complete, so that an interrupted creation cannot be taken for damage.
 const INCOMPLETE: &[u8] = b"nacp: incomplete job store\n";
-
-/// A new store is written in pieces of this size, except for those that are all zeros.
-const COPY_BYTES: usize = 128 << 10;
 
 pub(super) fn open(path: &Path) -> Result<(Engine, Arc<LockedFile>), Fault> {
     let existed = path.exists();
@@ -51,7 +46,7 @@ pub(super) fn verify(path: &Path) -> Result<(), Fault> {
     if is_blank(&disk)? {
         return Ok(());
     }
-    contain_panic(|| latest_commit(&disk).map(drop))
+    contain_panic(|| Verified::latest(&disk).map(drop))
 }
 
 pub(super) fn open_read_only(path: &Path) -> Result<Engine, Fault> {
@@ -64,27 +59,25 @@ pub(super) fn open_read_only(path: &Path) -> Result<Engine, Fault> {
 }
 
 pub(super) fn is_blank(disk: &Disk) -> Result<bool, Fault> {
-    let start = disk.read(0, disk.len()?.min(INCOMPLETE.len() as u64) as usize)?;
+    let start = disk.head(INCOMPLETE.len())?;
     Ok(start.is_empty() || start == INCOMPLETE)
 }
 
 /// Writes an empty store in place. A rename would change the file's owner, and cannot replace a bind mount.
 pub(super) fn create(disk: &Disk) -> Result<(), Fault> {
-    let image = Disk(Arc::new(InMemoryBackend::new()));
-    Engine::format(image.clone())?;
+    let draft = Disk(Arc::new(Overlay::new(disk.clone())?));
+    draft.set_len(0)?;
+    let database = builder().create_with_backend(draft.clone())?;
+    apply(&database, &[])?;
+    database.close()?;
+    let image = draft.head(usize::MAX)?;
+    let (header, rest) = image.split_at(HEADER_LEN);
+
     disk.write(0, INCOMPLETE)?;
     disk.set_len(INCOMPLETE.len() as u64)?;
-    disk.sync_data(false)?;
-    let len = image.len()?;
-    disk.set_len(len)?;
-    let zeros = vec![0; COPY_BYTES];
-    for offset in (UNUSED.end..len).step_by(COPY_BYTES) {
-        let bytes = image.read(offset, COPY_BYTES.min((len - offset) as usize))?;
-        if !zeros.starts_with(&bytes) {
-            disk.write(offset, &bytes)?;
-        }
-    }
-    disk.sync_data(false)?;
-    disk.write(0, &image.read(0, HEADER_LEN)?)?;
-    Ok(disk.sync_data(false)?)
+    disk.sync()?;
+    disk.write(HEADER_LEN as u64, rest)?;
+    disk.sync()?;
+    disk.write(0, header)?;
+    Ok(disk.sync()?)
 }

@@ -1,17 +1,16 @@
-//! A file whose changes stay in memory. redb cannot open a database without writing to it.
+//! A file whose changes wait in memory. redb verifies a file only while it repairs it, and a file that is refused must stay as it is.
 
 use std::io;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-use redb::StorageBackend;
 
 use super::disk::{Device, Disk};
 
 #[derive(Debug)]
 pub(super) struct Overlay {
     file: Disk,
-    changes: Mutex<Changes>,
+    /// `None` once they have been applied.
+    changes: Mutex<Option<Changes>>,
 }
 
 #[derive(Debug)]
@@ -19,22 +18,44 @@ struct Changes {
     len: u64,
     /// How much of the file has never been cut off.
     kept: u64,
-    /// With their offsets, oldest first. Opening makes only a few.
-    writes: Vec<(u64, Vec<u8>)>,
+    /// Oldest first. Opening takes only a few.
+    steps: Vec<Step>,
+}
+
+#[derive(Debug)]
+enum Step {
+    Write(u64, Vec<u8>),
+    SetLen(u64),
+    Sync,
 }
 
 impl Overlay {
     pub(super) fn new(file: Disk) -> io::Result<Self> {
         let len = file.len()?;
-        let changes = Mutex::new(Changes {
+        let changes = Mutex::new(Some(Changes {
             len,
             kept: len,
-            writes: Vec::new(),
-        });
+            steps: Vec::new(),
+        }));
         Ok(Self { file, changes })
     }
 
-    fn changes(&self) -> MutexGuard<'_, Changes> {
+    /// Repeats the changes on the file, with their syncs, so that a crash finds it in a state that their author has allowed for.
+    /// If that succeeds, later changes go straight to the file.
+    pub(super) fn apply(&self) -> io::Result<()> {
+        let mut changes = self.changes();
+        for step in changes.iter().flat_map(|changes| &changes.steps) {
+            match step {
+                Step::Write(offset, bytes) => self.file.write(*offset, bytes)?,
+                Step::SetLen(len) => self.file.set_len(*len)?,
+                Step::Sync => self.file.sync()?,
+            }
+        }
+        *changes = None;
+        Ok(())
+    }
+
+    fn changes(&self) -> MutexGuard<'_, Option<Changes>> {
         self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -45,51 +66,64 @@ fn before(end: u64, offset: u64, len: usize) -> usize {
 }
 
 impl Device for Overlay {
-    fn prefetch(&self, range: Range<u64>) {
-        self.file.0.prefetch(range);
-    }
-}
-
-impl StorageBackend for Overlay {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.changes().len)
+        let len = self.changes().as_ref().map(|changes| changes.len);
+        len.map_or_else(|| self.file.len(), Ok)
     }
 
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let changes = self.changes();
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        let Some(changes) = &*self.changes() else {
+            return self.file.read(offset, bytes);
+        };
+        let len = bytes.len();
         if before(changes.len, offset, len) < len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let mut bytes = self
-            .file
-            .read(offset.min(changes.kept), before(changes.kept, offset, len))?;
-        bytes.resize(len, 0);
-        for (start, data) in &changes.writes {
-            let target = &mut bytes[before(*start, offset, len)..];
-            let source = &data[before(offset, *start, data.len())..];
-            let overlap = target.len().min(source.len());
-            target[..overlap].copy_from_slice(&source[..overlap]);
+        let (stored, beyond) = bytes.split_at_mut(before(changes.kept, offset, len));
+        self.file.read(offset.min(changes.kept), stored)?;
+        beyond.fill(0);
+        for step in &changes.steps {
+            match step {
+                Step::Write(start, written) => {
+                    let target = &mut bytes[before(*start, offset, len)..];
+                    let source = &written[before(offset, *start, written.len())..];
+                    let overlap = target.len().min(source.len());
+                    target[..overlap].copy_from_slice(&source[..overlap]);
+                }
+                Step::SetLen(end) => bytes[before(*end, offset, len)..].fill(0),
+                Step::Sync => {}
+            }
         }
-        Ok(bytes)
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let Some(changes) = &mut *self.changes() else {
+            return self.file.write(offset, bytes);
+        };
+        changes.len = changes.len.max(offset + bytes.len() as u64);
+        changes.steps.push(Step::Write(offset, bytes.to_vec()));
+        Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut changes = self.changes();
+        let Some(changes) = &mut *self.changes() else {
+            return self.file.set_len(len);
+        };
         (changes.len, changes.kept) = (len, changes.kept.min(len));
-        for (start, data) in &mut changes.writes {
-            data.truncate(before(len, *start, data.len()));
-        }
+        changes.steps.push(Step::SetLen(len));
         Ok(())
     }
 
-    fn sync_data(&self, _eventual: bool) -> io::Result<()> {
+    fn sync(&self) -> io::Result<()> {
+        let Some(changes) = &mut *self.changes() else {
+            return self.file.sync();
+        };
+        changes.steps.push(Step::Sync);
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut changes = self.changes();
-        changes.len = changes.len.max(offset + data.len() as u64);
-        changes.writes.push((offset, data.to_vec()));
-        Ok(())
+    fn prefetch(&self, range: Range<u64>) {
+        self.file.prefetch(range);
     }
 }

@@ -4,8 +4,6 @@ use std::collections::HashSet;
 use std::sync::mpsc::{self, SyncSender};
 use std::thread::{self, JoinHandle};
 
-use redb::StorageBackend as _;
-
 use super::disk::Disk;
 
 const BLOCK: u64 = 1 << 20;
@@ -33,7 +31,7 @@ impl ReadAhead {
             let blocks = reached.iter().flat_map(|block| block..=block + AHEAD);
             for block in blocks.filter(|block| done.insert(*block)) {
                 for offset in (block * BLOCK..(block + 1) * BLOCK).step_by(PIECE) {
-                    disk.0.prefetch(offset..offset + PIECE as u64);
+                    disk.prefetch(offset..offset + PIECE as u64);
                 }
             }
         };
@@ -78,14 +76,12 @@ mod tests {
         fn prefetch(&self, range: std::ops::Range<u64>) {
             self.0.lock().unwrap().push(range.start);
         }
-    }
 
-    impl redb::StorageBackend for Offsets {
         fn len(&self) -> io::Result<u64> {
             Ok(1000 * BLOCK)
         }
 
-        fn read(&self, _: u64, _: usize) -> io::Result<Vec<u8>> {
+        fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
             unreachable!()
         }
 
@@ -93,7 +89,7 @@ mod tests {
             unreachable!()
         }
 
-        fn sync_data(&self, _: bool) -> io::Result<()> {
+        fn sync(&self) -> io::Result<()> {
             unreachable!()
         }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::header::{PAGE_SIZE, UNUSED};
+use super::header::PAGE_SIZE;
 
 /// The pages that a commit refers to, one bit each.
 #[derive(Debug, Default)]
@@ -22,9 +22,9 @@ impl UsedPages {
         pages.sum::<u64>() * PAGE_SIZE
     }
 
-    /// Returns the byte ranges of the other data pages in a file of `len` bytes.
+    /// Returns the byte ranges of the other pages that follow the header in a file of `len` bytes.
     pub(super) fn gaps(&self, len: u64) -> impl Iterator<Item = Range<u64>> {
-        let mut pages = UNUSED.end / PAGE_SIZE..len / PAGE_SIZE;
+        let mut pages = 1..len / PAGE_SIZE;
         std::iter::from_fn(move || {
             let start = pages.find(|page| !self.contains(*page))?;
             let end = pages.find(|page| self.contains(*page));
@@ -32,7 +32,7 @@ impl UsedPages {
         })
     }
 
-    pub(super) fn contains(&self, page: u64) -> bool {
+    fn contains(&self, page: u64) -> bool {
         let word = self.0.get((page / 64) as usize);
         word.is_some_and(|word| word & (1 << (page % 64)) != 0)
     }

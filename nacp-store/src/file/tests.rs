@@ -2,28 +2,28 @@
 
 mod export;
 mod image;
+mod origin;
 mod space;
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use flate2::read::GzDecoder;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
-use redb::{Database, StorageBackend};
 
 use self::image::Image;
+use self::origin::{Origin, released_stores};
 use super::JobStore;
 use super::disk::{Device, Disk};
-use super::engine::{Engine, PANICKED, apply, read_all};
+use super::engine::{Engine, PANICKED};
 use super::error::Fault;
 use super::header::{HEADER_LEN, Header};
 use super::open::{create, is_blank};
+use super::table::JOBS;
 use crate::conformance;
 use crate::storage::{Change, Entries};
 
@@ -35,6 +35,8 @@ struct SimulatedDisk {
     budget: Mutex<Option<usize>>,
     /// Whether only the first step beyond the budget fails.
     is_transient: AtomicBool,
+    /// Whether a step fails for another reason than a full volume, after which a write is not repeated.
+    is_faulty: AtomicBool,
     /// The pages that have blocks, and how many may have.
     blocks: Mutex<BTreeSet<u64>>,
     capacity: Mutex<Option<usize>>,
@@ -61,20 +63,12 @@ impl SimulatedDisk {
         let mut budget = self.budget.lock().unwrap();
         if *budget == Some(0) {
             budget.take_if(|_| self.is_transient.load(Ordering::Relaxed));
-            return Err(io::ErrorKind::StorageFull.into());
+            return Err(match self.is_faulty.load(Ordering::Relaxed) {
+                true => io::ErrorKind::Other.into(),
+                false => io::ErrorKind::StorageFull.into(),
+            });
         }
         *budget = budget.map(|steps| steps - 1);
-        Ok(())
-    }
-
-    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
-        let (mut blocks, capacity) = (self.blocks.lock().unwrap(), *self.capacity.lock().unwrap());
-        for page in range.start / 4096..range.end.div_ceil(4096) {
-            if Some(blocks.len()) == capacity && !blocks.contains(&page) {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
-            blocks.insert(page);
-        }
         Ok(())
     }
 
@@ -108,29 +102,41 @@ impl Device for SimulatedDisk {
         }
     }
 
-    fn reserve(&self, range: Range<u64>) -> io::Result<()> {
-        self.allocate(range)
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        let (mut blocks, capacity) = (self.blocks.lock().unwrap(), *self.capacity.lock().unwrap());
+        for page in range.start / 4096..range.end.div_ceil(4096) {
+            if Some(blocks.len()) == capacity && !blocks.contains(&page) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            blocks.insert(page);
+        }
+        Ok(())
     }
-}
 
-impl StorageBackend for SimulatedDisk {
     fn len(&self) -> io::Result<u64> {
         Ok(self.bytes.lock().unwrap().len() as u64)
     }
 
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let read = self.bytes.lock().unwrap().read(offset as usize, len);
-        Ok(read.ok_or(io::ErrorKind::InvalidInput)?)
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        let read = self
+            .bytes
+            .lock()
+            .unwrap()
+            .read(offset as usize, bytes.len());
+        bytes.copy_from_slice(&read.ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.step()?;
+        if len <= self.len()? {
+            self.blocks.lock().unwrap().split_off(&len.div_ceil(4096));
+        }
         self.bytes.lock().unwrap().set_len(len as usize);
-        self.blocks.lock().unwrap().split_off(&len.div_ceil(4096));
         Ok(())
     }
 
-    fn sync_data(&self, _: bool) -> io::Result<()> {
+    fn sync(&self) -> io::Result<()> {
         self.step()?;
         self.synced
             .lock()
@@ -160,36 +166,6 @@ fn batch(version: u8) -> Vec<Change> {
         .collect()
 }
 
-fn empty_store() -> Arc<SimulatedDisk> {
-    let disk = SimulatedDisk::new(&Image::default());
-    Engine::format(Disk(disk.clone())).unwrap();
-    disk
-}
-
-/// Returns a killed and a closed store. Both hold `entries(2)`, which replaced `entries(1)`.
-fn format_3() -> [Image; 2] {
-    let disk = empty_store();
-    let mut engine = disk.open().unwrap();
-    engine.write(&batch(1)).unwrap();
-    engine.write(&batch(2)).unwrap();
-    let killed = disk.image();
-    drop(engine);
-    [killed, disk.image()]
-}
-
-/// Like [`format_3`], but written as nacp 0.2.0 does.
-fn format_2() -> [Image; 2] {
-    let disk = SimulatedDisk::new(&Image::default());
-    let database = Database::builder()
-        .create_with_backend(Disk(disk.clone()))
-        .unwrap();
-    apply(&database, &batch(1)).unwrap();
-    apply(&database, &batch(2)).unwrap();
-    let killed = disk.image();
-    drop(database);
-    [killed, disk.image()]
-}
-
 fn load(image: &Image) -> Entries {
     SimulatedDisk::new(image).open().unwrap().load().unwrap()
 }
@@ -200,8 +176,12 @@ fn formats(disk: Arc<SimulatedDisk>) -> [u8; 2] {
 }
 
 #[test]
-fn a_new_store_has_format_3() {
-    assert_eq!(formats(empty_store()), [3, 3]);
+fn a_new_store_has_format_3_and_no_region_headers_unlike_a_migrated_one() {
+    for (origin, header_pages) in [(Origin::New, 0), (Origin::Migrated, 130)] {
+        let disk = origin.empty_store();
+        let geometry = Header::read(&Disk(disk.clone())).unwrap().geometry();
+        assert_eq!((formats(disk), geometry[1]), ([3, 3], header_pages));
+    }
 }
 
 #[test]
@@ -228,7 +208,7 @@ fn a_crash_at_any_step_of_a_creation_leaves_a_blank_file_or_a_store() {
 
 #[tokio::test]
 async fn the_store_recovers_from_an_outage() {
-    let disk = empty_store();
+    let disk = Origin::New.empty_store();
     let store = JobStore::new(Path::new("jobs"), disk.open().unwrap(), None);
     let set_outage = async |outage: bool| disk.fail_after(outage.then_some(0));
     conformance::check_recovery(&store, set_outage)
@@ -241,7 +221,7 @@ async fn the_store_recovers_from_an_outage() {
 fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
     let mut growing = batch(3);
     growing.push((vec![99], Some(vec![9; 2 << 20])));
-    for image in format_3() {
+    for image in Origin::ALL.into_iter().flat_map(Origin::stores) {
         for steps in 0.. {
             let disk = SimulatedDisk::new(&image);
             let mut engine = disk.open().unwrap();
@@ -266,25 +246,26 @@ fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
 #[test]
 #[ignore = "slow"]
 fn after_one_failed_step_the_file_matches_the_reported_result() {
-    // Deleting a large value makes the following commits shrink the file.
-    let disk = empty_store();
-    let mut engine = disk.open().unwrap();
-    engine.write(&[(vec![99], Some(vec![9; 2 << 20]))]).unwrap();
-    engine
-        .write(&[batch(0), vec![(vec![99], None)]].concat())
-        .unwrap();
-    let image = disk.image();
-    for steps in 0.. {
-        let disk = SimulatedDisk::new(&image);
-        let mut engine = disk.open().unwrap();
-        disk.is_transient.store(true, Ordering::Relaxed);
-        disk.fail_after(Some(steps));
-        let written = (1..=3).take_while(|version| engine.write(&batch(*version)).is_ok());
-        let expected = entries(written.last().unwrap_or(0));
-        assert_eq!(load(&disk.image()), expected, "step {steps}");
-        if disk.budget.lock().unwrap().is_some() {
-            assert!(disk.image().len() < image.len());
-            break;
+    let origins = [(Origin::New, 1), (Origin::Migrated, 131)];
+    for ((origin, header_pages), is_faulty) in
+        origins.into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        // With a free end, as after a crash while it grew, the file shrinks after each commit's sync.
+        let [mut image, _] = origin.stores();
+        image.set_len((header_pages + 4096) * 4096);
+        for steps in 0.. {
+            let disk = SimulatedDisk::new(&image);
+            let mut engine = Engine::open_uncompacted(Disk(disk.clone())).unwrap();
+            disk.is_transient.store(true, Ordering::Relaxed);
+            disk.is_faulty.store(is_faulty, Ordering::Relaxed);
+            disk.fail_after(Some(steps));
+            let written = (3..=5).take_while(|version| engine.write(&batch(*version)).is_ok());
+            let expected = entries(written.last().unwrap_or(2));
+            assert_eq!(load(&disk.image()), expected, "step {steps}");
+            if disk.budget.lock().unwrap().is_some() {
+                assert!(disk.image().len() < image.len());
+                break;
+            }
         }
     }
 }
@@ -292,66 +273,56 @@ fn after_one_failed_step_the_file_matches_the_reported_result() {
 #[test]
 #[ignore = "slow"]
 fn a_crash_at_any_step_of_a_write_is_atomic_and_keeps_what_was_acknowledged() {
-    let mut rng = ChaCha8Rng::seed_from_u64(1);
-    let [image, _] = format_3();
-    for steps in 0.. {
-        let disk = SimulatedDisk::new(&image);
-        let mut engine = disk.open().unwrap();
-        engine.write(&batch(3)).unwrap();
-        disk.fail_after(Some(steps));
-        let acknowledged = engine.write(&batch(4)).is_ok();
-        for image in (0..6)
-            .map(|_| disk.torn_image(&mut rng))
-            .chain([disk.image()])
-        {
-            let found = load(&image);
-            assert!(
-                found == entries(4) || !acknowledged && found == entries(3),
-                "step {steps}"
-            );
-        }
-        if acknowledged {
-            break;
+    for origin in Origin::ALL {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let [image, _] = origin.stores();
+        for steps in 0.. {
+            let disk = SimulatedDisk::new(&image);
+            let mut engine = disk.open().unwrap();
+            engine.write(&batch(3)).unwrap();
+            disk.fail_after(Some(steps));
+            let acknowledged = engine.write(&batch(4)).is_ok();
+            for image in (0..6)
+                .map(|_| disk.torn_image(&mut rng))
+                .chain([disk.image()])
+            {
+                let found = load(&image);
+                assert!(
+                    found == entries(4) || !acknowledged && found == entries(3),
+                    "step {steps}"
+                );
+            }
+            if acknowledged {
+                break;
+            }
         }
     }
 }
 
 #[test]
 fn a_power_failure_that_keeps_the_header_and_loses_the_files_growth_loses_nothing() {
-    let [image, _] = format_3();
-    let growing = [(vec![99], Some(vec![9; image.len()]))];
-    for steps in 0.. {
-        let disk = SimulatedDisk::new(&image);
-        let mut engine = disk.open().unwrap();
-        disk.fail_after(Some(steps));
-        if engine.write(&growing).is_ok() {
-            break;
+    for origin in Origin::ALL {
+        let [image, _] = origin.stores();
+        let growing = [(vec![99], Some(vec![9; image.len()]))];
+        for steps in 0.. {
+            let disk = SimulatedDisk::new(&image);
+            let mut engine = disk.open().unwrap();
+            disk.fail_after(Some(steps));
+            if engine.write(&growing).is_ok() {
+                break;
+            }
+            let mut torn = disk.synced.lock().unwrap().clone();
+            torn.write(0, &disk.image().read(0, HEADER_LEN).unwrap());
+            assert_eq!(load(&torn), entries(2), "step {steps}");
         }
-        let mut torn = disk.synced.lock().unwrap().clone();
-        torn.write(0, &disk.image().read(0, HEADER_LEN).unwrap());
-        assert_eq!(load(&torn), entries(2), "step {steps}");
     }
 }
 
-/// Returns the stores that nacp 0.2.0 wrote, each with its entries as redb alone reads them.
-fn released_stores() -> [(Image, Entries); 2] {
-    ["killed", "drained"].map(|name| {
-        let file = File::open(format!("../tests/compat/store/0.2.0/{name}.redb.gz")).unwrap();
-        let (mut bytes, mut image) = (Vec::new(), Image::default());
-        GzDecoder::new(file).read_to_end(&mut bytes).unwrap();
-        image.write(0, &bytes);
-        let database = Database::builder().create_with_backend(Disk(SimulatedDisk::new(&image)));
-        let entries = read_all(&database.unwrap()).unwrap();
-        assert!(!entries.is_empty());
-        (image, entries)
-    })
-}
-
 #[test]
-fn new_and_upgraded_files_are_private_and_open_in_redb_3() {
-    use redb3::{ReadableDatabase as _, ReadableTableMetadata as _};
+fn new_and_upgraded_files_are_private_and_open_in_plain_redb() {
+    use redb::{ReadableDatabase as _, ReadableTableMetadata as _};
 
-    for (image, entries) in released_stores()
+    for (image, entries) in released_stores("0.2.0")
         .into_iter()
         .chain([(Image::default(), vec![])])
     {
@@ -364,33 +335,41 @@ fn new_and_upgraded_files_are_private_and_open_in_redb_3() {
             std::os::unix::fs::MetadataExt::mode(&path.metadata().unwrap()) & 0o777,
             0o600
         );
-        let database = redb3::Database::open(&path).unwrap();
-        let jobs = redb3::TableDefinition::<&[u8], &[u8]>::new("jobs");
-        let table = database.begin_read().unwrap().open_table(jobs).unwrap();
+        let database = redb::Database::open(&path).unwrap();
+        let table = database.begin_read().unwrap().open_table(JOBS).unwrap();
         assert_eq!(table.len().unwrap(), entries.len() as u64);
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_crash_at_any_step_of_the_upgrade_loses_nothing() {
+fn a_crash_at_any_step_of_a_saved_stores_migration_and_first_write_loses_nothing() {
     let mut rng = ChaCha8Rng::seed_from_u64(2);
-    for (image, entries) in released_stores() {
-        assert_eq!(formats(SimulatedDisk::new(&image)), [2, 2]);
+    let added = (b"\xff\xff".to_vec(), b"added".to_vec());
+    // `.ci/release stores` selects all of them.
+    let prefixes = std::env::var("NACP_SAVED_STORES");
+    let prefixes = prefixes
+        .as_deref()
+        .unwrap_or("0.2.0 0.2.7/hub-killed.redb.gz 0.2.7/drained.redb.gz");
+    for (image, entries) in prefixes.split(' ').flat_map(released_stores) {
+        let extended = [&entries[..], std::slice::from_ref(&added)].concat();
         for steps in 0.. {
             let disk = SimulatedDisk::new(&image);
             disk.fail_after(Some(steps));
-            let finished = disk.open().is_ok();
+            let change = [(added.0.clone(), Some(added.1.clone()))];
+            let is_written = disk.open().and_then(|mut it| it.write(&change)).is_ok();
             for image in [disk.image(), disk.torn_image(&mut rng)] {
                 let disk = SimulatedDisk::new(&image);
-                assert_eq!(
-                    disk.open().unwrap().load().unwrap(),
-                    entries,
+                let found = disk.open().unwrap().load().unwrap();
+                assert!(
+                    found == extended || !is_written && found == entries,
                     "step {steps}"
                 );
                 assert_eq!(formats(disk), [3, 3], "step {steps}");
             }
-            if finished {
+            // The engine has been closed too.
+            if *disk.budget.lock().unwrap() != Some(0) {
+                assert!(is_written);
                 break;
             }
         }
@@ -419,9 +398,12 @@ fn is_flip_refused(image: &Image, bit: usize) -> bool {
 }
 
 /// A killed format 2 store is left out: its last commit is not sealed, so damage to it looks like a torn write.
-fn sealed_images() -> [Image; 3] {
-    let ([killed, closed], [_, old]) = (format_3(), format_2());
-    [killed, closed, old]
+fn sealed_images() -> impl Iterator<Item = Image> {
+    let stores = Origin::ALL.into_iter().flat_map(Origin::stores);
+    stores.chain([
+        origin::closed_by_redb_2(true),
+        origin::closed_by_redb_2(false),
+    ])
 }
 
 #[test]
@@ -438,11 +420,13 @@ fn a_bit_flip_in_the_header_is_refused_or_harmless() {
 
 #[test]
 fn a_damaged_commit_id_does_not_select_the_previous_commit() {
-    let [killed, _] = format_3();
-    let bits = [64, 192]
-        .into_iter()
-        .flat_map(|slot| ((slot + 104) * 8..).take(8));
-    assert_eq!(bits.filter(|bit| is_flip_refused(&killed, *bit)).count(), 8);
+    for origin in Origin::ALL {
+        let [killed, _] = origin.stores();
+        let bits = [64, 192]
+            .into_iter()
+            .flat_map(|slot| ((slot + 104) * 8..).take(8));
+        assert_eq!(bits.filter(|bit| is_flip_refused(&killed, *bit)).count(), 8);
+    }
 }
 
 #[test]
@@ -463,31 +447,30 @@ fn a_bit_flip_in_a_page_is_refused_or_harmless() {
 #[test]
 #[ignore = "slow"]
 fn a_crash_at_any_step_of_a_recovery_leaves_every_leaf_allocated() {
-    let entries = |keys: Range<u8>| keys.map(|key| (vec![key], vec![key; 200 * usize::from(key)]));
-    let changes = |keys| Vec::from_iter(entries(keys).map(|(key, value)| (key, Some(value))));
-    let (disk, mut rng) = (
-        Arc::<SimulatedDisk>::default(),
-        ChaCha8Rng::seed_from_u64(1),
-    );
-    create(&Disk(disk.clone())).unwrap();
-    let mut engine = disk.open().unwrap();
-    engine.write(&changes(0..30)).unwrap();
-    let killed = disk.image();
-    for steps in 0.. {
-        let disk = SimulatedDisk::new(&killed);
-        disk.fail_after(Some(steps));
-        let opened = disk.open();
-        for image in [disk.image(), disk.torn_image(&mut rng)] {
-            let mut engine = SimulatedDisk::new(&image).open().unwrap();
-            // These would overwrite a page that counts as free.
-            engine.write(&changes(30..60)).unwrap();
-            assert!(
-                engine.load().unwrap().into_iter().eq(entries(0..60)),
-                "step {steps}"
-            );
-        }
-        if opened.is_ok() {
-            break;
+    for origin in Origin::ALL {
+        let entries =
+            |keys: Range<u8>| keys.map(|key| (vec![key], vec![key; 200 * usize::from(key)]));
+        let changes = |keys| Vec::from_iter(entries(keys).map(|(key, value)| (key, Some(value))));
+        let (disk, mut rng) = (origin.empty_store(), ChaCha8Rng::seed_from_u64(1));
+        let mut engine = disk.open().unwrap();
+        engine.write(&changes(0..30)).unwrap();
+        let killed = disk.image();
+        for steps in 0.. {
+            let disk = SimulatedDisk::new(&killed);
+            disk.fail_after(Some(steps));
+            let opened = disk.open();
+            for image in [disk.image(), disk.torn_image(&mut rng)] {
+                let mut engine = SimulatedDisk::new(&image).open().unwrap();
+                // These would overwrite a page that counts as free.
+                engine.write(&changes(30..60)).unwrap();
+                assert!(
+                    engine.load().unwrap().into_iter().eq(entries(0..60)),
+                    "step {steps}"
+                );
+            }
+            if opened.is_ok() {
+                break;
+            }
         }
     }
 }

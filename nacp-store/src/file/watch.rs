@@ -4,11 +4,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use redb::StorageBackend;
-
 use super::disk::{Device, Disk};
 use super::error::Fault;
-use super::header::{Commit, Header};
+use super::header::{Commit, HEADER_LEN, Header};
 
 /// A disk that refuses all changes once its header has been overwritten, as by `cp` of a backup, which ignores the lock.
 #[derive(Debug)]
@@ -39,10 +37,12 @@ impl Watch {
     pub(super) fn check(&self) -> Result<(), Fault> {
         let mut state = self.state();
         if let Some(header) = state.header.as_ref().map(Header::as_bytes) {
-            let is_intact = match self.disk.read(0, header.len()) {
+            let mut found = [0; HEADER_LEN];
+            let is_intact = match self.disk.read(0, &mut found) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => false,
-                found => {
-                    let (found, synced) = (found?, state.synced.as_ref());
+                read => {
+                    read?;
+                    let synced = state.synced.as_ref();
                     found == header || synced.is_some_and(|synced| found == synced.as_bytes())
                 }
             };
@@ -77,35 +77,32 @@ impl Watch {
 
 impl Device for Watch {
     fn release(&self, range: Range<u64>) {
-        self.disk.0.release(range);
+        self.disk.release(range);
     }
 
-    fn reserve(&self, range: Range<u64>) -> io::Result<()> {
-        self.disk.0.reserve(range)
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        self.disk.allocate(range)
     }
 
     fn prefetch(&self, range: Range<u64>) {
-        self.disk.0.prefetch(range);
+        self.disk.prefetch(range);
     }
-}
 
-// `Disk` wraps this type too, so its own checks are bypassed here.
-impl StorageBackend for Watch {
     fn len(&self) -> io::Result<u64> {
-        self.disk.0.len()
+        self.disk.len()
     }
 
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        self.disk.0.read(offset, len)
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        self.disk.read(offset, bytes)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let _state = self.changing()?;
-        self.disk.0.set_len(len)
+        self.disk.set_len(len)
     }
 
-    fn sync_data(&self, eventual: bool) -> io::Result<()> {
-        let result = self.disk.0.sync_data(eventual);
+    fn sync(&self) -> io::Result<()> {
+        let result = self.disk.sync();
         let mut state = self.state();
         if result.is_err() {
             // The disk may hold any header since the last sync.
@@ -118,7 +115,7 @@ impl StorageBackend for Watch {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut state = self.changing()?;
-        let result = self.disk.0.write(offset, data);
+        let result = self.disk.write(offset, data);
         state.written += data.len() as u64;
         if offset == 0 {
             state.header = Header::from_bytes(data).filter(|_| result.is_ok());

@@ -1,6 +1,6 @@
 //! `nacp-cli hub`, `work` and `call` of the last release and of the current code, in every mixture.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 
 use anyhow::{Context as _, Result, ensure};
@@ -144,7 +144,7 @@ async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
         .await?;
     old_hub.child.kill().await?;
     let _hub = cluster.hub(Current).await?;
-    std::fs::write(cluster.folder.path().join("finish"), "")?;
+    fs::write(cluster.folder.path().join("finish"), "")?;
     // Only a first attempt returns this.
     assert_eq!(call.until("exit", 0).await?["result"], "finished");
     assert_eq!(cluster.run("result queued", 0).await?["result"], "finished");
@@ -163,6 +163,69 @@ async fn an_old_hub_refuses_a_store_in_format_7() -> Result<()> {
         let refusal = cluster.run(args, 8).await?.to_string();
         let reason = "has hub format 7 and this release reads up to format 6: upgrade the hub";
         assert!(refusal.contains(reason), "{refusal}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_running_hub_of_either_release_keeps_the_other_out_of_its_file() -> Result<()> {
+    for (first, second) in [(Released, Current), (Current, Released)] {
+        let mut cluster = Cluster::new(second)?;
+        let _hub = cluster.hub(first).await?;
+        cluster
+            .run("call work {} --job-key kept --detach", 0)
+            .await?;
+        let hub = "hub --store jobs.redb --job work --listen 127.0.0.1:0";
+        let refusal = cluster.run(hub, 8).await?.to_string();
+        assert!(refusal.contains("the file is already open"), "{refusal}");
+        assert_eq!(cluster.run("jobs", 0).await?["jobs"][0]["key"], "kept");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_old_hub_refuses_a_current_file_without_harm_and_returns_to_its_copy() -> Result<()> {
+    for (is_migrated, is_killed) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut cluster = Cluster::new(Released)?;
+        let path = cluster.folder.path().join("jobs.redb");
+        let old = cluster.hub(Released).await?;
+        cluster
+            .run("call work {} --job-key kept --detach", 0)
+            .await?;
+        old.drain().await?;
+        let copy = fs::read(&path)?;
+        if !is_migrated {
+            fs::remove_file(&path)?;
+        }
+        let mut hub = cluster.hub(Current).await?;
+        cluster
+            .run("call work {} --job-key later --detach", 0)
+            .await?;
+        match is_killed {
+            true => hub.child.kill().await?,
+            false => hub.drain().await?,
+        }
+        let written = fs::read(&path)?;
+        let hub = "hub --store jobs.redb --job work --listen 127.0.0.1:0";
+        let refusal = cluster.run(hub, 8).await?.to_string();
+        if is_migrated && is_killed {
+            // Nothing in this file shows the release of redb, so the old one recovers it.
+            assert!(refusal.contains("has hub format 7"), "{refusal}");
+            let hub = cluster.hub(Current).await?;
+            assert_eq!(
+                cluster.run("jobs", 0).await?["jobs"]
+                    .as_array()
+                    .map(Vec::len),
+                Some(2)
+            );
+            hub.drain().await?;
+        } else {
+            assert!(refusal.contains("written by redb 3 or later"), "{refusal}");
+            assert!(fs::read(&path)? == written);
+        }
+        fs::write(&path, copy)?;
+        let _hub = cluster.hub(Released).await?;
+        assert_eq!(cluster.run("jobs", 0).await?["jobs"][0]["key"], "kept");
     }
     Ok(())
 }
@@ -190,7 +253,7 @@ async fn mixed_apps_at_an_old_hub() -> Result<()> {
 async fn a_batch_is_submitted_changed_and_deleted(caller: Version, hub: Version) -> Result<()> {
     let mut cluster = Cluster::new(caller)?;
     let _hub = cluster.hub(hub).await?;
-    std::fs::write(cluster.folder.path().join("jobs.jsonl"), "1\n2\n")?;
+    fs::write(cluster.folder.path().join("jobs.jsonl"), "1\n2\n")?;
     let submit = "submit work jobs.jsonl --batch june --delay 1h --concurrency-key north";
     assert_eq!(cluster.run(submit, 0).await?["created"], 2);
     assert_eq!(cluster.run(submit, 0).await?["existing"], 2);
@@ -233,7 +296,7 @@ async fn a_job_waits_for_a_batch_across_an_upgrade(caller: Version) -> Result<()
     let job = &cluster.run("jobs --all", 0).await?["jobs"][0];
     let wait = json!([job["key"], job["after"], job["wait_reason"]]);
     assert_eq!(wait, json!(["merge", "june", "dependency"]));
-    std::fs::write(cluster.folder.path().join("finish"), "")?;
+    fs::write(cluster.folder.path().join("finish"), "")?;
     let worker = cluster.worker(Released)?;
     assert_eq!(cluster.run("start part", 0).await?["applied"], 1);
     assert_eq!(cluster.run("result merge", 0).await?["result"], "finished");

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use nacp_fleet::READINGS;
 use nacp_spool::{Snapshot, Status};
-use redb::{Database, ReadableTable as _};
+use redb::{Database, ReadableDatabase as _, ReadableTable as _};
 
 use crate::fleet::{AGENTS, name, number};
 use crate::history::{Agent, History};

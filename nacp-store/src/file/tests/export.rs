@@ -7,7 +7,7 @@ use std::path::Path;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-use super::empty_store;
+use super::Origin;
 use crate::file::JobStore;
 use crate::file::error::Fault;
 use crate::storage::Change;
@@ -31,7 +31,7 @@ fn value(version: u8) -> Option<Vec<u8>> {
 #[test]
 fn an_export_shows_one_moment_although_writes_succeed_and_fail_between_its_chunks() {
     let mut rng = ChaCha8Rng::seed_from_u64(5);
-    let disk = empty_store();
+    let disk = Origin::New.empty_store();
     let (mut engine, mut model) = (disk.open().unwrap(), Model::new());
     let initial: Vec<_> = (0..40).map(|key| (vec![key], value(0))).collect();
     engine.write(&initial).unwrap();
@@ -62,7 +62,7 @@ fn an_export_shows_one_moment_although_writes_succeed_and_fail_between_its_chunk
 
 #[test]
 fn a_stalled_export_does_not_make_the_store_grow() {
-    let disk = empty_store();
+    let disk = Origin::New.empty_store();
     let mut engine = disk.open().unwrap();
     let initial: Vec<_> = (0..15).map(|key| (vec![key], value(0))).collect();
     engine.write(&initial).unwrap();
@@ -76,7 +76,7 @@ fn a_stalled_export_does_not_make_the_store_grow() {
 
 #[test]
 fn an_export_that_never_catches_up_fails() {
-    let disk = empty_store();
+    let disk = Origin::New.empty_store();
     let mut engine = disk.open().unwrap();
     let changes = [1, 2].map(|key| (vec![key], Some(vec![0; 1 << 20])));
     let error = (0..20).find_map(|_| {
@@ -94,7 +94,11 @@ fn an_export_that_never_catches_up_fails() {
 #[tokio::test]
 async fn a_cancelled_backup_leaves_no_file() {
     let directory = tempfile::tempdir().unwrap();
-    let store = JobStore::new(Path::new("jobs"), empty_store().open().unwrap(), None);
+    let store = JobStore::new(
+        Path::new("jobs"),
+        Origin::New.empty_store().open().unwrap(),
+        None,
+    );
     let busy = store.engine.lock().await;
     tokio::select! {
         biased;
@@ -108,7 +112,7 @@ async fn a_cancelled_backup_leaves_no_file() {
 
 #[test]
 fn an_export_completes_although_higher_keys_are_added_faster_than_it_reads() {
-    let mut engine = empty_store().open().unwrap();
+    let mut engine = Origin::New.empty_store().open().unwrap();
     let pair = |step: u8| [0, 1].map(|key| (vec![step, key], Some(vec![0; 1 << 20])));
     engine.write(&pair(0)).unwrap();
     let chunks = (1..20).position(|step| {
