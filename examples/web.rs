@@ -24,9 +24,11 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
-use nacp::auth::{Admission, Applicant};
+use bytes::Bytes;
+use nacp::auth::{Admission, Applicant, UserId};
 use nacp::connection::RequestHeaders;
-use nacp::{AbilityContext, Builder, HandlerError, JobContext, NApp};
+use nacp::stream::{Receiver, Sender};
+use nacp::{AbilityContext, Builder, HandlerError, JobContext, MethodError, NApp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -71,6 +73,93 @@ impl Greeter for Host {
             sleep(Duration::from_millis(10)).await;
         }
         Ok(to)
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize, thiserror::Error, nacp::HttpStatus)]
+enum NoteError {
+    #[error("there is no such note")]
+    #[status(404)]
+    Missing,
+    #[error("a note has at most 1 MiB")]
+    #[status(413)]
+    TooLarge,
+}
+
+type NoteResult<T> = Result<T, MethodError<NoteError>>;
+
+/// Keeps each user's files.
+#[nacp::service]
+trait Notes {
+    /// Stores a note, and returns its size.
+    async fn write(
+        &self,
+        ctx: JobContext,
+        name: String,
+        chunks: Receiver<Bytes>,
+    ) -> NoteResult<usize>;
+    /// Turns a note into capitals, and reports each line as progress.
+    async fn shout(&self, ctx: JobContext, name: String) -> NoteResult<()>;
+    /// Returns a note.
+    async fn read(&self, ctx: JobContext, name: String, chunks: Sender<Bytes>) -> NoteResult<()>;
+}
+
+type NoteId = (Option<UserId>, String);
+
+/// Stands in for an object store.
+#[derive(Default)]
+struct Shelf(tokio::sync::Mutex<HashMap<NoteId, Bytes>>);
+
+impl Shelf {
+    async fn get(&self, id: &NoteId) -> Result<Bytes, NoteError> {
+        self.0
+            .lock()
+            .await
+            .get(id)
+            .cloned()
+            .ok_or(NoteError::Missing)
+    }
+}
+
+impl Notes for Shelf {
+    async fn write(
+        &self,
+        ctx: JobContext,
+        name: String,
+        mut chunks: Receiver<Bytes>,
+    ) -> NoteResult<usize> {
+        let mut note = Vec::new();
+        while let Some(chunk) = chunks.recv().await? {
+            note.extend(chunk);
+            if note.len() > 1 << 20 {
+                return Err(NoteError::TooLarge.into());
+            }
+        }
+        let size = note.len();
+        self.0.lock().await.insert((ctx.user(), name), note.into());
+        Ok(size)
+    }
+
+    async fn shout(&self, ctx: JobContext, name: String) -> NoteResult<()> {
+        let (id, mut loud) = ((ctx.user(), name), Vec::new());
+        for (number, line) in (1_u32..).zip(self.get(&id).await?.split_inclusive(|it| *it == b'\n'))
+        {
+            ctx.pause_point().await?;
+            loud.extend(line.to_ascii_uppercase());
+            ctx.progress(&number)?;
+            sleep(Duration::from_millis(100)).await;
+        }
+        self.0.lock().await.insert(id, loud.into());
+        Ok(())
+    }
+
+    async fn read(
+        &self,
+        ctx: JobContext,
+        name: String,
+        mut chunks: Sender<Bytes>,
+    ) -> NoteResult<()> {
+        Ok(chunks.send(self.get(&(ctx.user(), name)).await?).await?)
     }
 }
 
@@ -187,6 +276,7 @@ pub(crate) fn greeter(sessions: Sessions) -> Builder {
     NApp::builder("greeter")
         .policy_with(move |applicant| ready(sessions.admit(&applicant)))
         .handlers(Host.into_handlers())
+        .handlers(Shelf::default().into_handlers())
 }
 
 /// A real application checks a password here, and marks the cookie `Secure`.

@@ -11,7 +11,7 @@ use std::sync::{Arc, Once};
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, OriginalUri, Request};
-use axum::http::header::{ALLOW, ORIGIN, SEC_WEBSOCKET_VERSION, UPGRADE};
+use axum::http::header::{ALLOW, CONNECTION, ORIGIN, SEC_WEBSOCKET_VERSION, UPGRADE};
 use axum::http::{HeaderMap, Method, StatusCode, Version};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
@@ -99,7 +99,7 @@ pub fn route<S: Clone + Send + Sync + 'static>(app: &NApp) -> Result<MethodRoute
 /// document["info"]["version"] = env!("CARGO_PKG_VERSION").into();
 /// ```
 ///
-/// It takes the same services as [`typescript::module`](crate::typescript::module), and leaves out their streams and watches. It
+/// It takes the same services as [`typescript::module`](crate::typescript::module), and leaves out the streams that HTTP does not serve. It
 /// cannot know how the policy authenticates, so add `security` and `components.securitySchemes` yourself.
 #[cfg(all(feature = "http", feature = "typescript"))]
 pub fn openapi<S: crate::typescript::Services>(base: &str) -> serde_json::Value {
@@ -245,5 +245,7 @@ fn refuse_upgrade(request: &Request, why: String) -> Response {
         false => StatusCode::UPGRADE_REQUIRED,
     };
     let headers = [(UPGRADE, "websocket"), (SEC_WEBSOCKET_VERSION, "13")];
-    (status, headers, why).into_response()
+    // HTTP/2 has no such header.
+    let connection = (request.version() < Version::HTTP_2).then_some([(CONNECTION, "upgrade")]);
+    (status, headers, connection, why).into_response()
 }

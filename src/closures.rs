@@ -8,6 +8,8 @@ use std::marker::PhantomData;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nacp_jobs::Streaming;
+#[cfg(feature = "http")]
+use nacp_jobs::http::Signature;
 use nacp_proto::{Entry, Payload, UnknownFields};
 use nacp_runtime::Invocation;
 use serde::Serialize;
@@ -82,6 +84,13 @@ pub trait IntoJob<Shape>: Send + Sync + 'static {
 
     /// Converts the closure into a handler.
     fn into_job(self) -> impl JobHandler;
+
+    /// Describes its types for HTTP.
+    #[cfg(feature = "http")]
+    #[doc(hidden)]
+    fn signature() -> Signature {
+        Signature::default()
+    }
 }
 
 impl<F, Shape, P, A, Fut, R, E> IntoAbility<Shape> for F
@@ -116,6 +125,27 @@ where
 
     fn into_job(self) -> impl JobHandler {
         Typed::new(move |ctx: JobContext, args: A| self.invoke(Shape::assemble(ctx, args)))
+    }
+
+    #[cfg(feature = "http")]
+    fn signature() -> Signature {
+        // The branch that is not taken is not compiled.
+        if const { Shape::STREAMING.is_some() } {
+            return stream_signature::<A>(Shape::has_raw_stream());
+        }
+        Signature {
+            check: Some(|it| it.decode_argument::<A>(UnknownFields::Refuse).map(drop)),
+            ..Signature::default()
+        }
+    }
+}
+
+#[cfg(feature = "http")]
+pub(crate) fn stream_signature<A: DeserializeOwned>(has_raw_stream: bool) -> Signature {
+    Signature {
+        has_raw_stream,
+        is_text: Some(nacp_jobs::http::query::is_text::<A>),
+        ..Signature::default()
     }
 }
 

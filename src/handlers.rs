@@ -142,6 +142,19 @@ macro_rules! handlers_of {
 handlers_of!(Handlers);
 pub(crate) use handlers_of;
 
+impl Handlers {
+    /// Lets the most recently registered handler, if it is a call, accept a key over HTTP. Only generated code uses this.
+    #[doc(hidden)]
+    pub fn idempotent(self) -> Self {
+        self.with(|_handlers| {
+            #[cfg(feature = "http")]
+            if let Some(last) = _handlers.registrations.last_mut() {
+                last.signature.is_idempotent = true;
+            }
+        })
+    }
+}
+
 /// # Middleware
 impl Handlers {
     /// Runs [middleware](crate::middleware) around every handler of this set, whether it is registered before or after this call.
@@ -181,6 +194,10 @@ impl Handlers {
         self.insert_job(entry, Box::new(closure.into_job()));
         if let Some(job) = self.registrations.last_mut() {
             job.streaming = H::STREAMING;
+            #[cfg(feature = "http")]
+            {
+                job.signature = H::signature();
+            }
         }
     }
 

@@ -112,10 +112,11 @@ pub use nacp_transport_ws as websocket;
 
 pub use nacp_link::Undelivered;
 #[cfg(feature = "macros")]
-pub use nacp_macros::service;
+pub use nacp_macros::{HttpStatus, service};
 pub use nacp_proto::{AppId, AppIdError, Headers, MessageId, Payload};
 pub use nacp_runtime::{
-    CallError, ConnectError, HandlerError, IntoAppId, Rejection, RequestError, SendError,
+    CallError, ConnectError, HandlerError, IntoAppId, MethodError, Rejection, RequestError,
+    SendError,
 };
 #[cfg(feature = "schema")]
 pub use schemars;

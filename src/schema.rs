@@ -75,4 +75,9 @@ where
     fn into_job(self) -> impl JobHandler {
         self.0.into_job()
     }
+
+    #[cfg(feature = "http")]
+    fn signature() -> nacp_jobs::http::Signature {
+        H::signature()
+    }
 }

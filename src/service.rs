@@ -21,6 +21,7 @@ mod features;
 mod job;
 #[doc(hidden)]
 pub mod source_error;
+mod status;
 
 #[doc(hidden)]
 pub use features::{if_tower, if_typescript};
@@ -37,6 +38,8 @@ pub use tower_service;
 
 pub use client::{Client, HeaderFuture};
 pub use job::{JobCall, StartedJob};
+#[doc(hidden)]
+pub use status::WithoutStatus;
 
 /// Names the parts of a `Result`, so that a method may return an alias of it.
 #[diagnostic::on_unimplemented(

@@ -192,20 +192,24 @@ async fn sigterm_starts_the_drain_while_another_response_is_open_and_that_still_
 
 #[tokio::test]
 #[ignore = "needs curl and jq"]
-async fn the_script_of_the_guide_calls_submits_and_fetches() {
+async fn the_script_of_the_guide_calls_uploads_submits_follows_and_downloads() {
     let sessions = web::Sessions::default();
     let app = web::greeter(sessions.clone()).start().await.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let site = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, web::router(&app, sessions).unwrap()).into_future());
 
-    let (_, script) = include_str!("../docs/guide/http.md")
-        .split_once("```sh")
-        .unwrap();
-    let (script, folder) = (script.split("```").next(), tempfile::tempdir().unwrap());
+    let blocks = include_str!("../docs/guide/http.md").split("```sh").skip(1);
+    let script = String::from_iter(blocks.filter_map(|it| it.split("```").next()));
+    let folder = tempfile::tempdir().unwrap();
     let mut shell = tokio::process::Command::new("sh");
-    shell.args(["-ec", &script.unwrap().replace('\r', "")]);
+    shell.args(["-ec", &script.replace('\r', "")]);
     let output = shell.env("SITE", site).current_dir(&folder).output().await;
     let output = String::from_utf8(output.unwrap().stdout).unwrap();
-    assert_eq!(output, "Hello, guest\nlost\n100\n50\n");
+    // Which updates a client sees depends on its pace.
+    let (start, events) = output.split_once("event: state\n").unwrap();
+    assert_eq!(start, "Hello, guest\nlost\n100\n50\n8\n");
+    let (progress, end) = events.split_once("event: result\n").unwrap();
+    assert!(progress.contains("event: progress\n"), "{output}");
+    assert_eq!(end, "id: end\ndata: null\n\nONE\nTWO\n");
 }

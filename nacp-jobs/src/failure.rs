@@ -1,5 +1,7 @@
 //! Error responses and what they mean (specification, sections 8 and 15).
 
+mod status;
+
 use nacp_link::{Answer, Node, User};
 use nacp_proto::{Payload, Text};
 use serde::{Deserialize, Serialize};
@@ -53,6 +55,9 @@ pub struct Failure {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_shed: bool,
+    /// The status that a method's own error has over HTTP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    http_status: Option<u16>,
 }
 
 impl Failure {

@@ -11,6 +11,8 @@ mod ends;
 mod entry;
 mod flight;
 mod holdings;
+#[cfg(feature = "http")]
+mod input;
 mod items;
 mod lifecycle;
 mod limit;
@@ -37,6 +39,8 @@ use budget::MemoryMax;
 use claims::Claims;
 use entry::{Entry, Role};
 use holdings::Holdings;
+#[cfg(feature = "http")]
+pub(crate) use input::Input;
 pub(crate) use items::Item;
 pub use items::Items;
 use pair::Pair;

@@ -230,9 +230,6 @@ pub struct Authorize {
     pub info: PeerInfo,
     /// Its credential.
     pub auth: Option<Payload>,
-    /// Whether the connection carries one HTTP request, whose app id says nothing about its client.
-    #[doc(hidden)]
-    pub is_visit: bool,
 }
 
 /// A policy's decision.

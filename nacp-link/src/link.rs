@@ -38,7 +38,7 @@ mod unregister_deadline;
 pub(crate) use liveness::{Deferral, HEARTBEAT, KEEPALIVE, LastHeartbeat, RoundTrip};
 pub(crate) use memory::cost_of_handler;
 pub(crate) use outbound::{Submission, Unread};
-pub(crate) use segments::SEGMENT;
+pub use segments::SEGMENT;
 pub use segments::SegmentLimits;
 pub(crate) use send::{signal_body, subscribe_body};
 pub(crate) use session::{CurrentMessages, Stamp};
@@ -128,7 +128,7 @@ impl Link {
                 state: State::Connecting { grace },
                 session: Session::new(id),
                 is_dialled: false,
-                is_visit: false,
+                visits: None,
                 drain: None,
                 memory: Memory::new(account, config.memory_reserve()),
                 config,
@@ -462,7 +462,7 @@ impl Link {
 
     /// Returns whether nothing depends on the link. A visit's client may still be sending or reading.
     pub(crate) fn is_idle(&self) -> bool {
-        !self.is_visit()
+        self.cx.visits.is_none_or(|open| open == 0)
             && self.calls.is_empty()
             && self.outbound.len() == 0
             && self.inbound.is_empty()

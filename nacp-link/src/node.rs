@@ -11,6 +11,7 @@ mod deadlines;
 mod registration;
 mod sending;
 mod users;
+mod visits;
 
 mod apps;
 mod capacity;
@@ -54,6 +55,7 @@ use routing::{Absences, Gateways, Links, Refusals};
 pub use sending::{Calling, Jobs};
 use users::Departed;
 pub use users::{Caller, Users, UsersMut};
+pub use visits::{Guest, Visits};
 
 /// The ability by which apps behind a gateway introduce themselves.
 const INTRODUCE: &str = "NApp.introduce";
@@ -200,6 +202,11 @@ impl Node {
     #[inline]
     pub const fn users_mut(&mut self) -> UsersMut<'_> {
         UsersMut { node: self }
+    }
+
+    #[inline]
+    pub const fn visits(&mut self) -> Visits<'_> {
+        Visits { node: self }
     }
 
     #[inline]

@@ -158,7 +158,7 @@ pub(crate) struct Peer {
     is_web: bool,
     /// The last sender notices that a gateway has sent on it, which both ends remember alike (specification, 20.4.3).
     notices: VecDeque<Notice>,
-    /// Whether it carries one HTTP request.
+    /// Whether it carries HTTP requests.
     is_visitor: bool,
     /// What it makes us keep.
     account: Account,

@@ -70,7 +70,7 @@ impl fmt::Display for UserId {
 }
 
 /// What is known of a caller (specification, 20.1.1).
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[expect(clippy::exhaustive_enums, reason = "the three roles on the wire")]
 pub enum Role {

@@ -8,6 +8,7 @@ mod method;
 mod parameter;
 mod server;
 mod service;
+mod status;
 mod typescript;
 
 use proc_macro::TokenStream;
@@ -36,7 +37,7 @@ use crate::service::Service;
 /// | `#[nacp::service(crate = path)]` | Says where `nacp` is, if it is renamed or re-exported. |
 /// | `#[nacp(name = "stat")]` on a method | Replaces the name after the prefix. |
 /// | `#[nacp(cancel)]` or `#[nacp(cancel = false)]` on a method | Overrides the service's option. |
-/// | `#[nacp(idempotent)]` on a call or a job | Says that running twice is harmless, so that generated clients may repeat it at another process. |
+/// | `#[nacp(idempotent)]` on a call or a job | Says that running twice is harmless, so that generated clients may repeat it at another process. Over HTTP, such a call accepts a key. |
 /// | `#[nacp(sequential)]` on a method | Runs each caller's requests one after another. |
 /// | `#[nacp(resumable)]` on a download | Lets a drain interrupt it, because its clients `resume` it. Implies `cancel`. |
 /// | `#[nacp(at_most = 2)]` on a job or a stream | Limits its concurrency. |
@@ -52,4 +53,16 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
             .collect(),
         Err(error) => error.into_compile_error().into(),
     }
+}
+
+/// Gives each of a method's errors its status over HTTP, which is otherwise 409.
+///
+/// Put `#[status(404)]` on a variant, or on the type for all that have none. A status is between 400 and 599, but neither 429 nor 503,
+/// which tell a client that nothing has run. It also applies to a stored outcome, and is listed in the OpenAPI document.
+#[proc_macro_derive(HttpStatus, attributes(status))]
+pub fn http_status(item: TokenStream) -> TokenStream {
+    let generated = syn::parse(item).and_then(|input| status::generate(&input));
+    generated
+        .unwrap_or_else(syn::Error::into_compile_error)
+        .into()
 }

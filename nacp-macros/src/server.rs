@@ -78,6 +78,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
     let cancel = service.cancels(method).then(|| quote!(.cancel_abandoned()));
     let sequential = method.is_sequential.then(|| quote!(.sequential()));
     let resumable = method.is_resumable.then(|| quote!(.resumable()));
+    let idempotent = method.is_idempotent.then(|| quote!(.idempotent()));
     let at_most = method.at_most.as_ref().map(|runs| quote!(.at_most(#runs)));
     let (conditions, allowed) = (select(attributes, &["cfg"]), method.allowed());
     let is_deprecated = !select(attributes, &["deprecated"]).is_empty();
@@ -86,7 +87,7 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
         #conditions #allowed #allow
         let __handlers = {
             #arguments
-            __handlers.#register(#name, #handler) #cancel #describe #sequential #resumable #at_most
+            __handlers.#register(#name, #handler) #cancel #describe #sequential #resumable #idempotent #at_most
         };
     }
 }
@@ -134,7 +135,10 @@ fn closure(service: &Service, method: &Method) -> TokenStream {
         |__service: ::std::sync::Arc<Self>, __context: #nacp::#context, __arguments: __Arguments, #input #output| async move {
             #check
             let __result: ::core::result::Result<#ok, #error> = <Self as #service>::#name(&*__service, #(#values),*).await;
-            __result #restore .map_err(<#error as #nacp::service::ServiceError>::into_handler_error)
+            use #nacp::service::WithoutStatus as __WithoutStatus;
+            // The import is otherwise unused if the error has statuses.
+            let _ = <() as __WithoutStatus>::__NACP_STATUSES;
+            __result #restore .map_err(|__error| <#error as #nacp::service::ServiceError>::with_status(__error, <#value>::__nacp_status))
         }
     }
 }

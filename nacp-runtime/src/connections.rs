@@ -18,6 +18,10 @@ pub(crate) struct Connections {
     peers: SecondaryMap<PeerId, Peer>,
     /// Refused connections, oldest first. They stay open briefly so that the peer can read the refusal (specification, 4.2).
     lingering: VecDeque<Weak<PeerIo>>,
+    /// The links of HTTP requests, whose tasks report what they have accepted.
+    #[cfg(feature = "http")]
+    pub(crate) visits:
+        SecondaryMap<PeerId, tokio::sync::mpsc::UnboundedSender<(nacp_proto::Lane, Encoded)>>,
 }
 
 /// The I/O that waits until the lock is released.
@@ -56,6 +60,11 @@ impl Connections {
                 continue;
             };
             let Some(known) = self.peers.get_mut(peer) else {
+                #[cfg(feature = "http")]
+                if let Some(task) = self.visits.get(peer) {
+                    // The task ends before its link only with the runtime.
+                    _ = task.send((lane, encoded));
+                }
                 continue;
             };
             if let Err(index) = known.queue(lane, encoded) {
@@ -100,6 +109,10 @@ impl Connections {
             Transmit::Resume { peer } => io(peer)?.command(Command::Resume),
             Transmit::Progress { peer } => io(peer)?.sender.report_progress(),
             Transmit::Carry { to, encoded } => writes.carried.push((to, encoded)),
+            #[cfg(feature = "http")]
+            Transmit::Close { peer, .. } if self.visits.contains_key(peer) => {
+                drop(self.visits.remove(peer))
+            }
             Transmit::Close { peer, how } => {
                 let io = io(peer)?;
                 writes.closes.push((Arc::clone(io), how));

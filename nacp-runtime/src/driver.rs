@@ -118,6 +118,8 @@ pub(crate) struct State {
     start_order: StartOrder<Driver>,
     pub(crate) observers: Observers,
     pub(crate) flusher: Flusher,
+    #[cfg(feature = "http")]
+    pub(crate) visitors: crate::visitors::Visitors,
 }
 
 /// When the effects of an input are carried out. Waiting lets many messages share one system call.
@@ -168,6 +170,8 @@ impl Driver {
                     notices,
                 },
                 flusher: Flusher::default(),
+                #[cfg(feature = "http")]
+                visitors: crate::visitors::Visitors::default(),
             }),
             held: Mutex::new(Held::take_from(&mut options)),
             route: Mutex::default(),

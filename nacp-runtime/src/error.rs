@@ -4,6 +4,7 @@ pub(crate) mod checkpoint;
 pub(crate) mod connect;
 pub(crate) mod event;
 pub(crate) mod handler;
+pub(crate) mod method;
 pub(crate) mod request;
 pub(crate) mod send;
 pub(crate) mod stream;

@@ -27,6 +27,8 @@ mod serving;
 mod start;
 mod stream;
 mod sync;
+#[cfg(feature = "http")]
+mod visitors;
 
 pub use calling::job_handle::Call;
 pub use calling::subscribe::EventStream;
@@ -50,6 +52,7 @@ pub use error::checkpoint::CheckpointError;
 pub use error::connect::{ConnectError, CredentialError};
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};
 pub use error::handler::HandlerError;
+pub use error::method::MethodError;
 pub use error::request::{Rejection, RequestError};
 #[doc(hidden)]
 pub use error::request::{response_result, settled_result};

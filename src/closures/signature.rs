@@ -67,6 +67,11 @@ pub trait Parameters<Context> {
     const STREAMING: Option<Streaming> = None;
 
     fn assemble(ctx: Context, argument: Self::Argument) -> Self::Tuple;
+
+    /// Returns whether it has one stream, whose items are `Bytes`.
+    fn has_raw_stream() -> bool {
+        false
+    }
 }
 
 /// Implements `Parameters` for a tuple whose argument is `A`.
@@ -81,6 +86,11 @@ macro_rules! parameters {
             #[inline]
             fn assemble($ctx: $context, $argument: A) -> Self {
                 $body
+            }
+
+            fn has_raw_stream() -> bool {
+                let items: &[std::any::TypeId] = &[$(std::any::TypeId::of::<$item>()),*];
+                items == [std::any::TypeId::of::<bytes::Bytes>()]
             }
         }
     };
@@ -99,6 +109,10 @@ impl<C, P: Parameters<C>> Parameters<C> for With<P> {
     #[inline]
     fn assemble(ctx: C, argument: P::Argument) -> P::Tuple {
         P::assemble(ctx, argument)
+    }
+
+    fn has_raw_stream() -> bool {
+        P::has_raw_stream()
     }
 }
 

@@ -22,8 +22,8 @@ use tracing::{Instrument as _, Span};
 /// | `nacp.kind` | `call`, `job`, `stream` or `watch` |
 /// | `nacp.caller` | the caller's app id |
 /// | `enduser.id` | the user, if it is verified |
-/// | `rpc.response.status_code` | at the end: `ok`, the kind or else the reason of the error, or `cancelled` if the future is dropped |
-/// | `error.type`, `otel.status_code` | for an error: the same code, and `error` |
+/// | `rpc.status_code` | at the end: `ok`, the kind or else the reason of the error, or `cancelled` if the future is dropped, or fails once the request has been aborted, abandoned or handed back |
+/// | `error.type`, `otel.status_code` | for a fault of the server, whose status over HTTP would be 500 or above: the same code, and `error` |
 ///
 /// Wrap with it first, so that the span covers the other middleware. To continue a caller's trace, see `examples/telemetry.rs`.
 ///
@@ -41,13 +41,14 @@ pub async fn trace(request: Incoming) -> Result<Payload, HandlerError> {
         enduser.id = request.user().as_ref().map(|user| user.as_str()),
         otel.name = request.name(),
         otel.kind = "server",
-        rpc.response.status_code = Empty,
+        rpc.status_code = Empty,
         "error.type" = Empty,
         otel.status_code = Empty,
     );
     let mut outcome = Outcome(Some(span.clone()));
+    let is_cancelled = request.cancellation();
     let result = request.proceed().instrument(span).await;
-    outcome.record(result.as_ref().err());
+    outcome.record(result.as_ref().err(), is_cancelled);
     result
 }
 
@@ -64,26 +65,32 @@ fn kind_of(request: &Incoming) -> &'static str {
 struct Outcome(Option<Span>);
 
 impl Outcome {
-    fn record(&mut self, error: Option<&HandlerError>) {
+    fn record(&mut self, error: Option<&HandlerError>, is_cancelled: impl Fn() -> bool) {
         let Some(span) = self.0.take().filter(|span| !span.is_disabled()) else {
             return;
         };
         let Some(answer) = error.map(|error| error.clone().into_answer()) else {
-            span.record("rpc.response.status_code", "ok");
+            span.record("rpc.status_code", "ok");
             return;
         };
         let failure: Failure = answer.payload().decode().unwrap_or_default();
         let code = failure.kind.as_deref().or_else(|| answer.why());
-        span.record("rpc.response.status_code", code)
-            .record("error.type", code)
-            .record("otel.status_code", "error");
+        let is_fault = failure.status(&answer, false) >= 500;
+        // An internal error has an id, and a panic a kind.
+        if is_fault && failure.kind.is_none() && failure.error_id.is_none() && is_cancelled() {
+            span.record("rpc.status_code", "cancelled");
+            return;
+        }
+        span.record("rpc.status_code", code)
+            .record("error.type", code.filter(|_| is_fault))
+            .record("otel.status_code", is_fault.then_some("error"));
     }
 }
 
 impl Drop for Outcome {
     fn drop(&mut self) {
         if let Some(span) = &self.0 {
-            span.record("rpc.response.status_code", "cancelled");
+            span.record("rpc.status_code", "cancelled");
         }
     }
 }

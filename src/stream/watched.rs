@@ -51,6 +51,11 @@ where
     type Output = ();
     const STREAMING: Option<Streaming> = Some(Streaming::Watch);
 
+    #[cfg(feature = "http")]
+    fn signature() -> nacp_jobs::http::Signature {
+        crate::closures::stream_signature::<A>(false)
+    }
+
     fn into_job(self) -> impl JobHandler {
         Typed::new(move |ctx: JobContext, args: A| {
             let invocation = ctx.invocation.clone();

@@ -20,6 +20,7 @@ const ORDER: &[&str] = &[
     "dialler",
     "connections",
     "policy",
+    "visitors",
     "events",
     "pending",
     "serving",

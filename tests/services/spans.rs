@@ -63,6 +63,9 @@ async fn start() -> (NApp, NApp, mpsc::UnboundedReceiver<Fields>) {
     let server = NApp::builder("shop").listen("127.0.0.1:0").wrap(traced);
     let server = server.handlers(Store::default().into_handlers());
     let server = server.ability("is_inside", is_inside);
+    let server = server.ability("panic", async |(): ()| -> Result<(), HandlerError> {
+        panic!("oh")
+    });
     let server = server.policy_with(async |_| Admission::admit().principal("ann"));
     let server = server.start().await.unwrap();
     let client = NApp::builder("tab").start().await.unwrap();
@@ -75,14 +78,14 @@ fn expected(method: &str, kind: &str, code: &str) -> Fields {
     let mut fields = vec![
         ("rpc.system.name", "nacp"),
         ("rpc.method", method),
-        ("rpc.response.status_code", code),
+        ("rpc.status_code", code),
         ("otel.name", method),
         ("otel.kind", "server"),
         ("nacp.kind", kind),
         ("nacp.caller", "tab"),
         ("enduser.id", "user:ann"),
     ];
-    if code != "ok" {
+    if code == "panicked" {
         fields.extend([("error.type", code), ("otel.status_code", "error")]);
     }
     let fields = fields.into_iter();
@@ -105,11 +108,16 @@ async fn each_kind_of_request_has_one_span_with_only_these_fields() {
     let mut stock = shop.stock(Order::new(1));
     stock.next().await;
     drop(stock);
-    assert_eq!(next().await["nacp.kind"], "watch");
+    assert_eq!(next().await, expected("Shop.stock", "watch", "cancelled"));
 
     let bad = client.request::<()>("shop", "Shop.quote", "secret").await;
     bad.unwrap_err();
     assert_eq!(next().await, expected("Shop.quote", "call", "bad-argument"));
+    client
+        .request::<()>("shop", "panic", &())
+        .await
+        .unwrap_err();
+    assert_eq!(next().await, expected("panic", "call", "panicked"));
 }
 
 #[tokio::test]

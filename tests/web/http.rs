@@ -3,9 +3,11 @@
 mod calls;
 mod client;
 mod errors;
+mod events;
 mod jobs;
 mod limits;
 mod openapi;
+mod streams;
 mod users;
 
 use std::future::IntoFuture as _;
@@ -96,6 +98,12 @@ impl Site {
         connect.http_headers(headers.unwrap()).await.unwrap();
         let shop = ShopClient::new(&page, "shop");
         (page, shop)
+    }
+
+    /// Waits until only the fixed cost of one link is charged.
+    async fn until_released(&self) {
+        self.until("the release", |app| app.info().memory == 8 << 10)
+            .await;
     }
 
     /// Waits for a condition that no event announces.

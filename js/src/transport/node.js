@@ -224,7 +224,7 @@ function createWebServer(napp, accept) {
   };
   const upgrader = new (fromWs("WebSocketServer"))({ noServer: true, clientTracking: false, verifyClient });
   const timers = new WeakMap();
-  const refuse = (_, response) => response.writeHead(426, { upgrade: "websocket", connection: "close" }).end("Upgrade Required");
+  const refuse = (_, response) => response.writeHead(426, { upgrade: "websocket", connection: "upgrade, close" }).end("Upgrade Required");
   // Node's own timeouts would cap a `handshakeTimeout` of more than a minute.
   return createHttpServer({ headersTimeout: 0, requestTimeout: 0 }, refuse)
     .on("connection", (stream) => {

@@ -1,9 +1,9 @@
-//! The status of each failure (specification, 21.4).
+//! The document of each failure (specification, 21.4).
 
-use nacp_link::{ANSWER_LOST, Answer, is_handed_back};
+use nacp_link::{ANSWER_LOST, Answer};
 use nacp_proto::{Payload, Text};
 
-use crate::failure::{FAILED, Failure, KEY_IN_USE, REJECTED};
+use crate::failure::{self, FAILED, Failure, KEY_IN_USE, REJECTED};
 
 const MAX_TEXT: usize = 4 << 10;
 
@@ -19,8 +19,10 @@ pub struct Problem {
     pub detail: String,
     /// The method's own error.
     pub value: Option<Payload>,
-    /// With the status 405, the methods that are allowed.
-    pub allow: Option<&'static str>,
+    /// What would be accepted instead: the methods for 405, and the encodings for 415.
+    pub accepted: Option<&'static str>,
+    /// Whether a handler or its middleware has returned it, so that it is no refusal.
+    pub is_outcome: bool,
 }
 
 impl Problem {
@@ -32,13 +34,37 @@ impl Problem {
             reason: Text::new(cut(reason)),
             detail: cut(detail.as_ref()),
             value: None,
-            allow: None,
+            accepted: None,
+            is_outcome: false,
         }
     }
 
     /// Refuses a request that cannot be read.
     pub fn malformed(detail: impl AsRef<str>) -> Self {
         Self::new(400, "malformed", detail)
+    }
+
+    /// Refuses a part of a request that must be text.
+    pub fn not_text(what: &str) -> Self {
+        Self::malformed(format!("{what} is not UTF-8"))
+    }
+
+    /// Refuses an argument that its handler cannot read.
+    pub fn bad_argument(why: &impl std::fmt::Display) -> Self {
+        Self {
+            is_outcome: false,
+            ..Self::of(&failure::bad_argument(why), true)
+        }
+    }
+
+    /// Reports that a request's link or admission has ended. `is_repeatable`: a second request would do no harm.
+    pub fn lost(is_repeatable: bool) -> Self {
+        let cause = "the server has stopped or is at a limit, or the admission has ended";
+        if is_repeatable {
+            return Self::new(503, "peer-gone", cause);
+        }
+        let detail = format!("{cause}; the request may have been handled");
+        Self::new(500, "peer-gone", detail)
     }
 
     /// Refuses a body or an argument above `limit` bytes.
@@ -61,33 +87,12 @@ impl Problem {
     pub(crate) fn of(answer: &Answer, is_repeatable: bool) -> Self {
         let (why, payload) = (answer.why().unwrap_or(FAILED), answer.payload());
         let failure = Failure::read(payload);
-        let is_safe = failure.is_unavailable && (is_repeatable || !is_handed_back(payload));
-        let mut value = None;
-        let status = match (why, failure.kind.as_deref()) {
-            // A handler that has run may choose this reason too.
-            ("limit-reached", _) if failure.is_unavailable => 429,
-            _ if is_safe => 503,
-            (REJECTED, None) if failure.is_shed => {
-                return Self::new(503, Failure::OVERLOADED, failure.error);
-            }
-            _ if failure.is_unavailable => 500,
-            ("forbidden", _) | (REJECTED, None) => 403,
-            (REJECTED, Some(Failure::BAD_ARGUMENT)) => 422,
-            (REJECTED, Some(Failure::UNSUPPORTED)) => 400,
-            ("no-processor", _) | (FAILED, Some(Failure::NOT_FOUND)) => 404,
-            (FAILED, Some(Failure::EXPIRED)) => 410,
-            (KEY_IN_USE, _) | (FAILED, Some(Failure::ABORTED | Failure::PERMANENT)) => 409,
-            (FAILED, None) => {
-                // The method's own error (specification, 8.1.8).
-                value = payload.field("value");
-                if value.is_some() { 409 } else { 500 }
-            }
-            (FAILED | REJECTED, Some(_)) => 500,
+        let status = failure.status(answer, is_repeatable);
+        let is_known = matches!(why, FAILED | REJECTED);
+        let value = match (why, &failure.kind) {
+            (FAILED, None) => payload.field("value"),
             // The application has chosen the reason and the payload.
-            _ => {
-                value = Some(payload.clone());
-                409
-            }
+            _ => (!is_known && status == 409).then(|| payload.clone()),
         };
         let detail = match why {
             _ if !failure.error.is_empty() => &failure.error,
@@ -95,12 +100,24 @@ impl Problem {
             "forbidden" => "this caller lacks the permission",
             _ => why,
         };
-        let is_known = matches!(why, FAILED | REJECTED);
-        let reason = failure.kind.as_deref().filter(|_| is_known).unwrap_or(why);
+        let reason = match failure.is_shed && !failure.is_unavailable {
+            true => Failure::OVERLOADED,
+            false => failure.kind.as_deref().filter(|_| is_known).unwrap_or(why),
+        };
+        let is_missing = matches!(reason, Failure::NOT_FOUND | Failure::EXPIRED);
         Self {
+            is_outcome: value.is_some() || (is_known && !is_missing && !failure.is_unavailable),
             value,
             ..Self::new(status, reason, detail)
         }
+    }
+
+    /// Returns a job's failure for a client that only reads it, and whose repeat would change nothing.
+    pub(crate) const fn when_read(mut self) -> Self {
+        if self.is_temporary() {
+            self.status = 409;
+        }
+        self
     }
 
     /// Refuses the abort of a job that has another outcome.
@@ -117,7 +134,6 @@ impl Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failure;
 
     fn status(answer: &Answer, is_repeatable: bool) -> (u16, String) {
         let problem = Problem::of(answer, is_repeatable);
@@ -138,7 +154,7 @@ mod tests {
             (bare("sold-out"), (409, "sold-out")),
             (failure::expired(), (410, "expired")),
             (failure::bad_argument(&"no"), (422, "bad-argument")),
-            (bare(KEY_IN_USE), (409, "key-in-use")),
+            (bare(KEY_IN_USE), (422, "key-in-use")),
             (bare("limit-reached"), (409, "limit-reached")),
             (
                 Failure::new("full").unavailable().answer("limit-reached"),

@@ -1,186 +1,245 @@
-//! The client of the link that carries one HTTP request (specification, 21.1 and 21.2).
+//! The client of the link that carries a user's HTTP requests (specification, 21.1 and 21.2).
 
 use std::collections::VecDeque;
 
-use nacp_link::{Answer, Tell};
+use hashbrown::HashMap;
+use nacp_link::internal::SEGMENT;
+use nacp_link::{OPEN_STREAMS, Tell};
 use nacp_proto::{
-    AppId, AppIdError, Body, Charge, Decl, Headers, Instance, LinkId, MAX_HEADERS, Message,
-    MessageId, Native, Outcome, Payload, PeerInfo, Register, RequestKind, RequestOptions, Response,
-    Text, UnknownFields, Version, headers_len,
+    AppId, Body, Decl, Headers, Instance, LinkId, MAX_HEADERS, Message, MessageId, Native, Payload,
+    PeerInfo, Register, RequestKind, RequestOptions, Response, Signal, Text, UnknownFields,
+    Version, headers_len,
 };
 
-use super::{Action, Errand, Problem, Reply};
-use crate::failure::Failure;
-use crate::wire::{self, Mode, Resubmit, Status, encode};
+use super::exchange::Exchange;
+use super::{Action, Errand, Problem, Update};
+use crate::stream::Input;
+use crate::wire::{self, Mode, Opening, Resubmit, encode};
 
-/// Registers, sends one request, and answers whatever the node asks meanwhile.
+/// Sends the requests, keeps what arrives for each, and answers whatever the node asks meanwhile.
 #[derive(Debug)]
 pub struct Visitor {
     app: AppId,
     server: AppId,
     /// Makes the ids of its messages unique, since that of a request also names its job.
-    salt: u64,
+    random: u128,
+    /// The node's limit on an item.
+    max_item_bytes: u64,
     sent: u64,
-    outgoing: VecDeque<Message>,
-    /// The register or the request that has no response yet.
-    pending: Option<(MessageId, Goal)>,
+    steps: VecDeque<Step>,
+    exchanges: HashMap<MessageId, Exchange>,
     is_dismissed: bool,
-    /// Whether its request has a key, once that is queued.
-    has_key: Option<bool>,
 }
 
-/// What completes a pending message, unless an error does.
+/// What the driver must do at the node.
 #[derive(Debug)]
-enum Goal {
-    Admission,
-    Outcome,
-    Acceptance,
-    CommittedAbort,
+#[expect(clippy::exhaustive_enums, reason = "internal")]
+pub enum Step {
+    /// Pass it a message.
+    Send(Message),
+    /// [Withdraw](nacp_link::internal::Visits::withdraw) a message.
+    Withdraw(MessageId),
 }
 
 impl Visitor {
-    /// Creates a visitor with a random id, and queues its register. It accepts responses of up to `max_message_bytes`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the generated id is invalid, which would be a bug.
-    pub fn new(server: AppId, random: u128, max_message_bytes: u64) -> Result<Self, AppIdError> {
-        let mut visitor = Self {
-            app: AppId::new(format!("http/{:016x}", random >> 64))?,
+    /// Creates a visitor for a node whose largest message has `max_item_bytes`.
+    pub fn new(app: AppId, server: AppId, random: u128, max_item_bytes: u64) -> Self {
+        Self {
+            app,
             server,
-            salt: random as u64,
+            random,
+            max_item_bytes,
             sent: 0,
-            outgoing: VecDeque::new(),
-            pending: None,
+            steps: VecDeque::new(),
+            exchanges: HashMap::new(),
             is_dismissed: false,
-            has_key: None,
-        };
+        }
+    }
+
+    /// Returns what opens its link. It accepts responses of up to `max_message_bytes`.
+    pub fn register(&self, max_message_bytes: u64) -> Register {
         let native = Native {
-            instance: Instance(random.to_be_bytes()),
-            link: LinkId(random.to_le_bytes()),
+            instance: Instance(self.random.to_be_bytes()),
+            link: LinkId(self.random.to_le_bytes()),
             wire: Native::MIN_WIRE,
             max_message_bytes,
         };
-        let id = visitor.send(Body::Register(Box::new(Register {
+        Register {
             version: Version::CURRENT,
             info: PeerInfo::new(false, Decl::default(), Some(native)),
             auth: None,
-        })));
-        visitor.pending = Some((id, Goal::Admission));
-        Ok(visitor)
+        }
     }
 
-    /// Returns its id.
-    pub const fn app(&self) -> &AppId {
-        &self.app
+    /// Returns the next step. Take all of them after each other method.
+    pub fn poll_step(&mut self) -> Option<Step> {
+        self.steps.pop_front()
     }
 
-    /// Returns the next message for the node.
-    pub fn poll_transmit(&mut self) -> Option<Message> {
-        self.outgoing.pop_front()
-    }
-
-    /// Queues the request, which holds the `charge` for its argument until it is sent.
+    /// Begins an exchange, and returns its request, whose id names it until it is [left](Self::leave).
     ///
     /// # Errors
     ///
     /// Fails if the headers are too large.
     pub fn request(
         &mut self,
-        Errand { name, action }: Errand,
+        errand: Errand,
         argument: Payload,
-        charge: Charge,
         mut headers: Headers,
-    ) -> Result<(), Problem> {
+    ) -> Result<Message, Problem> {
+        let (id, name) = (self.next_id(), errand.name);
         UnknownFields::Refuse.set_in(&mut headers);
-        let (mut kind, mut key) = (RequestKind::Event, None);
-        let (target, payload, goal) = match action {
-            Action::Call => {
+        let (mut kind, mut key, mut input) = (RequestKind::Event, None, None);
+        let (target, payload) = match &errand.action {
+            Action::Call(_) => {
                 kind = RequestKind::Ability;
-                (name, argument, Goal::Outcome)
+                (name, argument)
             }
-            Action::Run => (name, argument, Goal::Outcome),
-            Action::Submit {
-                key: given,
-                is_async,
-            } => {
-                key = Some(given);
+            Action::Run => (name, argument),
+            Action::Upload => {
+                let pair = self.first_pair() + self.sent;
+                input = Some(Input::new(pair, self.max_item_bytes));
+                let opening = encode(&Opening {
+                    name,
+                    id: pair,
+                    credit: 0,
+                    awaits_start: false,
+                });
+                let target = Text::from_static(OPEN_STREAMS);
+                (target, Payload::array(&[opening, argument]))
+            }
+            Action::Submit(given) => {
+                key = Some(given.clone());
                 headers.insert(wire::PARTS.into(), wire::OPTIONAL.into());
-                let (mode, id, retry) = (Mode::Once, self.next_id(), 0);
+                let (mode, id, retry) = (Mode::Once, id.clone(), 0);
                 let mark = encode(&Resubmit {
                     name,
                     mode,
                     id,
                     retry,
                 });
-                let goal = match is_async {
-                    true => Goal::Acceptance,
-                    false => Goal::Outcome,
-                };
                 let target = Text::from_static(wire::RESUBMIT);
-                (target, Payload::array(&[mark, argument]), goal)
+                (target, Payload::array(&[mark, argument]))
             }
-            Action::AwaitAbort { key: given } => {
-                key = Some(given);
-                (
-                    Text::from_static(wire::JOIN),
-                    encode(&name),
-                    Goal::CommittedAbort,
-                )
+            Action::Join(given) | Action::AwaitAbort(given) => {
+                key = Some(given.clone());
+                (Text::from_static(wire::JOIN), encode(&name))
             }
         };
         if headers_len(&headers) > MAX_HEADERS {
             let detail = "the headers that handlers receive must not exceed 8 KiB";
             return Err(Problem::new(431, "too-large", detail));
         }
-        self.has_key = Some(key.is_some());
-        let id = self.send(Body::Request {
+        let mut exchange = Exchange::new(&errand.action, errand.form, input);
+        // Now, so that not even a retained outcome comes first.
+        if errand.wait.is_some_and(|wait| wait.is_zero()) {
+            exchange.stop_waiting();
+        }
+        self.exchanges.insert(id.clone(), exchange);
+        let body = Body::Request {
             kind,
             target: Some(target),
-            payload: payload.with_guard(charge),
+            payload,
             options: Some(Box::new(RequestOptions {
                 key,
                 headers,
                 ..RequestOptions::default()
             })),
-        });
-        self.pending = Some((id, goal));
-        Ok(())
+        };
+        Ok(Message::new(
+            id,
+            self.app.clone(),
+            self.server.clone(),
+            body,
+        ))
     }
 
-    /// Handles a message of the node. Returns the outcome of the register or the request, if this is it. That of the register is
-    /// [`Reply::Accepted`].
-    pub fn handle(&mut self, Message { id, body, .. }: Message) -> Option<Result<Reply, Problem>> {
+    /// Returns the next update of an exchange. Taking an item lets the handler send the next.
+    pub fn poll(&mut self, request: &MessageId) -> Option<Update> {
+        let exchange = self.exchanges.get_mut(request)?;
+        let Some((id, item)) = exchange.take_item() else {
+            return exchange.poll();
+        };
+        self.answer(id, Ok(()));
+        Some(Update::Item(item))
+    }
+
+    /// Lets a submission end as soon as its job is accepted, and a join at once.
+    pub fn stop_waiting(&mut self, request: &MessageId) {
+        if let Some(exchange) = self.exchanges.get_mut(request) {
+            exchange.stop_waiting();
+        }
+    }
+
+    /// Sends the next bytes of an upload, or else its end, after [`Update::Writable`].
+    pub fn write(&mut self, request: &MessageId, bytes: Option<&[u8]>) {
+        self.change_input(request, |input| input.write(bytes));
+    }
+
+    /// Ends an exchange. A request without a response is cancelled, which abandons what has no key.
+    pub fn leave(&mut self, request: &MessageId) {
+        let Some(mut exchange) = self.exchanges.remove(request) else {
+            return;
+        };
+        if !exchange.has_response() {
+            self.steps.push_back(Step::Withdraw(request.clone()));
+        }
+        while let Some((id, _)) = exchange.take_item() {
+            self.answer(id, Err("has-no-consumer"));
+        }
+    }
+
+    /// Handles a message of the node. Returns the exchange that may have an update.
+    pub fn handle(&mut self, Message { id, body, .. }: Message) -> Option<MessageId> {
         match body {
-            Body::Response(response) => return self.handle_response(id, response),
+            Body::Response(response) => {
+                let request = response.parent_id.clone();
+                let exchange = self.exchanges.get_mut(&request);
+                // An ACK would mark a failure as reported.
+                match exchange.is_some_and(|it| it.handle_response(response)) {
+                    true => self.acknowledge(id),
+                    false => self.steps.push_back(Step::Withdraw(id)),
+                }
+                Some(request)
+            }
             Body::Request {
-                kind,
                 target,
                 payload,
+                options,
                 ..
             } => {
-                let tell = Tell::of(target.as_deref());
-                let is_known = tell.is_some() || target.as_deref() == Some(wire::HEARTBEAT);
-                let response = match is_known {
-                    true => Response::ok(id.clone(), encode(&true)),
-                    false => Response::not_ok(id.clone(), "no-processor"),
+                self.acknowledge(id.clone());
+                let request = options.and_then(|options| options.parent_id);
+                self.handle_request(id, target.as_deref(), request.as_ref(), payload);
+                request
+            }
+            Body::Notify {
+                parent_id, payload, ..
+            } => {
+                self.exchanges.get_mut(&parent_id)?.handle_progress(payload);
+                Some(parent_id)
+            }
+            Body::Signal { parent_id, signal } => {
+                self.acknowledge(id);
+                let (true, Signal::Normal(payload)) = (parent_id == SEGMENT, signal) else {
+                    return None;
                 };
-                let kind = Some(kind);
-                self.respond(id, Response { kind, ..response });
-                if tell == Some(Tell::State) {
-                    return self.handle_status(payload.decode().ok()?);
-                }
+                let segment = payload.as_byte_string()?;
+                let request = self.id(Input::id_of(&segment)?.checked_sub(self.first_pair())?);
+                self.change_input(&request, |input| input.handle_segment(&segment));
+                Some(request)
             }
             Body::Unregister => {
                 self.is_dismissed = true;
-                self.respond(id.clone(), Response::ok(id, Payload::empty()));
+                self.respond(Response::ok(id, Payload::empty()));
+                None
             }
             Body::Subscribe { .. } | Body::Unsubscribe { .. } => {
-                self.respond(id.clone(), Response::not_ok(id, "forbidden"));
+                self.respond(Response::not_ok(id, "forbidden"));
+                None
             }
-            Body::Ack { .. } | Body::Register(_) | Body::Signal { .. } | Body::Notify { .. } => {}
+            Body::Ack { .. } | Body::Register(_) => None,
         }
-        None
     }
 
     /// Returns whether the node has unregistered, as it does at a shutdown. The link then ends, but not for lack of memory.
@@ -188,74 +247,59 @@ impl Visitor {
         self.is_dismissed
     }
 
-    /// Returns whether the client can repeat its HTTP request without running a handler twice.
-    pub const fn is_repeatable(&self) -> bool {
-        !matches!(self.has_key, Some(false))
+    /// Returns whether the client of an exchange can repeat its HTTP request without harm.
+    pub fn is_repeatable(&self, request: &MessageId) -> bool {
+        (self.exchanges.get(request)).is_none_or(Exchange::is_repeatable)
     }
 
-    /// Returns whether it has queued its request.
-    pub const fn has_requested(&self) -> bool {
-        self.has_key.is_some()
-    }
-
-    /// Returns the response for a link that has ended.
-    pub fn lost(&self) -> Problem {
-        let cause = "the server has stopped or is at a limit, or the admission has ended";
-        if self.is_repeatable() {
-            return Problem::new(503, "peer-gone", cause);
-        }
-        let detail = format!("{cause}; the request may have been handled");
-        Problem::new(500, "peer-gone", detail)
-    }
-
-    fn handle_response(
+    fn handle_request(
         &mut self,
         id: MessageId,
-        response: Response,
-    ) -> Option<Result<Reply, Problem>> {
-        let is_ours = |(pending, _): &mut (MessageId, Goal)| *pending == response.parent_id;
-        let (_, goal) = self.pending.take_if(is_ours)?;
-        // The ACK marks a failure as reported, so it is only for one that the client receives.
-        if matches!(goal, Goal::Admission | Goal::Outcome) {
-            self.acknowledge(id);
-        }
-        let answer = match response.outcome {
-            Outcome::Ok => Answer::ok(response.payload),
-            Outcome::NotOk { why } => Answer::not_ok(why.unwrap_or_default(), response.payload),
+        target: Option<&str>,
+        request: Option<&MessageId>,
+        payload: Payload,
+    ) {
+        let exchange = request.and_then(|request| self.exchanges.get_mut(request));
+        let answer = match (Tell::of(target), exchange) {
+            (Some(Tell::Part), Some(exchange)) => match exchange.handle_part(&id, payload) {
+                true => return,
+                false => Ok(()),
+            },
+            (Some(_), Some(exchange)) => {
+                exchange.handle_status(payload.decode().unwrap_or_default());
+                Ok(())
+            }
+            (Some(_), None) => Err("has-no-consumer"),
+            (None, _) if target == Some(wire::HEARTBEAT) => Ok(()),
+            (None, _) => Err("no-processor"),
         };
-        let problem = answer
-            .why()
-            .map(|_| Problem::of(&answer, self.is_repeatable()));
-        let is_outcome =
-            response.is_joined.is_some() && !problem.as_ref().is_some_and(Problem::is_temporary);
-        Some(match (goal, problem) {
-            (Goal::Admission, None) => Ok(Reply::Accepted),
-            (Goal::Admission, Some(problem)) if problem.reason == "unauthorized" => Err(
-                Problem::new(401, "unauthorized", "the credential is missing or invalid"),
-            ),
-            (Goal::Admission, Some(_)) => Err(Problem::unavailable(
-                "the server is at a limit, or cannot check the credential now",
-            )),
-            (Goal::Outcome, None) => Ok(Reply::Result(answer.into_payload())),
-            (Goal::Outcome, Some(problem)) => Err(problem),
-            (_, Some(problem)) if !is_outcome => Err(problem),
-            (Goal::Acceptance, _) => Ok(Reply::Accepted),
-            (_, Some(problem)) if problem.reason == Failure::ABORTED => Ok(Reply::Accepted),
-            _ => Err(Problem::finished()),
-        })
+        self.answer(id, answer);
     }
 
-    fn handle_status(&mut self, status: Status) -> Option<Result<Reply, Problem>> {
-        let reached = self.pending.take_if(|(_, goal)| match goal {
-            Goal::Acceptance => status.is_accepted,
-            Goal::CommittedAbort => status.is_aborted,
-            Goal::Admission | Goal::Outcome => false,
-        });
-        reached.map(|_| Ok(Reply::Accepted))
+    fn change_input(&mut self, request: &MessageId, change: impl FnOnce(&mut Input)) {
+        let exchange = self.exchanges.get_mut(request);
+        let Some(input) = exchange.and_then(|it| it.input.as_mut()) else {
+            return;
+        };
+        change(input);
+        for segment in Vec::from_iter(std::iter::from_fn(|| input.next_segment())) {
+            let (parent_id, signal) = (SEGMENT, Signal::Normal(segment));
+            self.send(Body::Signal { parent_id, signal });
+        }
     }
 
-    fn respond(&mut self, id: MessageId, response: Response) {
-        self.acknowledge(id);
+    /// Responds to an ability's request that has been acknowledged.
+    fn answer(&mut self, id: MessageId, answer: Result<(), &'static str>) {
+        let response = match answer {
+            Ok(()) => Response::ok(id, encode(&true)),
+            Err(why) => Response::not_ok(id, why),
+        };
+        let kind = Some(RequestKind::Ability);
+        self.send(Body::Response(Response { kind, ..response }));
+    }
+
+    fn respond(&mut self, response: Response) {
+        self.acknowledge(response.parent_id.clone());
         self.send(Body::Response(response));
     }
 
@@ -264,15 +308,22 @@ impl Visitor {
         self.send(Body::Ack { parent_id, more });
     }
 
-    fn send(&mut self, body: Body) -> MessageId {
-        let id = self.next_id();
-        let message = Message::new(id.clone(), self.app.clone(), self.server.clone(), body);
-        self.outgoing.push_back(message);
-        id
+    fn send(&mut self, body: Body) {
+        let message = Message::new(self.next_id(), self.app.clone(), self.server.clone(), body);
+        self.steps.push_back(Step::Send(message));
+    }
+
+    /// A handler may outlast its link, and the next link has the same app id (specification, 17.1.1).
+    const fn first_pair(&self) -> u64 {
+        (self.random >> 76) as u64
     }
 
     const fn next_id(&mut self) -> MessageId {
         self.sent += 1;
-        MessageId::sequenced(self.sent, self.salt)
+        self.id(self.sent)
+    }
+
+    const fn id(&self, number: u64) -> MessageId {
+        MessageId::sequenced(number, self.random as u64)
     }
 }

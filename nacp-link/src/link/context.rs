@@ -25,8 +25,8 @@ pub(crate) struct Context {
     pub(super) state: State,
     pub(super) session: Session,
     pub(super) memory: Memory,
-    /// Whether it carries one HTTP request, and so is neither reported nor waited for.
-    pub(super) is_visit: bool,
+    /// If it carries HTTP requests, how many are open. It is then neither reported nor waited for.
+    pub(super) visits: Option<u32>,
     /// Only for a link that may leave a draining app.
     pub(super) drain: Option<Box<Drain>>,
 }

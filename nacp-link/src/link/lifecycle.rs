@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use nacp_proto::PeerInfo;
+use nacp_proto::{MessageId, PeerInfo};
 
 use super::outbound::Evidence;
 use super::session::Continuity;
@@ -152,7 +152,7 @@ impl Link {
 
     fn transition(&mut self, trigger: Trigger, cause: Cause, resumed: Option<bool>, out: &mut Out) {
         if let Some(state) = self.cx.state.apply(trigger)
-            && !self.cx.is_visit
+            && !self.is_visit()
         {
             out.link_changed(LinkChange {
                 app: self.cx.app.clone(),
@@ -164,13 +164,30 @@ impl Link {
         }
     }
 
-    /// Makes it the link of one HTTP request (specification, 21.1), before it comes online.
+    /// Makes it a link for HTTP requests (specification, 21.1), before it comes online.
     pub(crate) const fn set_visit(&mut self) {
-        self.cx.is_visit = true;
+        self.cx.visits = Some(0);
     }
 
     pub(crate) const fn is_visit(&self) -> bool {
-        self.cx.is_visit
+        self.cx.visits.is_some()
+    }
+
+    /// Adds to the number of open HTTP requests, and returns it.
+    pub(crate) fn count_visits(&mut self, change: i32) -> u32 {
+        self.cx.visits = (self.cx.visits).map(|open| open.saturating_add_signed(change));
+        self.cx.visits.unwrap_or(0)
+    }
+
+    /// Cancels a request of the app, or gives up one of our messages.
+    pub(crate) fn withdraw_from_visit(&mut self, id: &MessageId, out: &mut Out) {
+        let reason = Undelivered::PeerGone;
+        if self.inbound.finish(id).is_some() {
+            out.cancelled(self.cx.running_id(id.clone()), reason);
+        } else if let Some(record) = self.outbound.remove(id) {
+            self.calls.fail(&self.cx, record, reason, out);
+        }
+        out.touch(self.cx.key);
     }
 
     /// Sends everything that is unacknowledged again, on the same route.

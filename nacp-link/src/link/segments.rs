@@ -10,7 +10,7 @@ use crate::out::{self, Out};
 use crate::{OverflowPolicy, Refused, Token};
 
 /// The parentId that makes a signal a segment.
-pub(crate) const SEGMENT: MessageId = MessageId::sequenced(out::NO_PLACE, 1);
+pub const SEGMENT: MessageId = MessageId::sequenced(out::NO_PLACE, 1);
 /// A quarter of the default span. A higher cap does not raise it.
 const MAX_SEGMENTS: usize = 256;
 /// The default of `queue_max_count`.

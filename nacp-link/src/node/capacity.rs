@@ -97,7 +97,7 @@ impl Node {
             }
             return false;
         };
-        if self.out.may_warn() {
+        if !(link.is_visit() && link.is_idle()) && self.out.may_warn() {
             let (app, limit) = (link.app(), limit.option());
             let user = link.user().map(|it| tracing::field::display(&it.name));
             tracing::warn!(target: "nacp::refused", %app, user, limit, "disconnected to make room for another app");
@@ -145,7 +145,7 @@ impl Node {
                     || has_more
                     || link.user().is_some_and(|it| it.name == newcomer.name));
             let urgency = match link.is_idle() {
-                true if is_offline => 3,
+                true if is_offline || link.is_visit() => 3,
                 true if is_crowding => 2,
                 false if is_crowding => 1,
                 // Last, since a request may be on its way, and idle apps displace each other when they redial.

@@ -74,7 +74,7 @@ impl Node {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
         };
-        // One source could multiply its share by using many ids: without authentication, or since each visit has a new one.
+        // One source could multiply its share by using many ids: without authentication, or since each such visit has a new one.
         let is_visit = known.is_visitor();
         let has_any_id = match link.user().map(User::role) {
             Some(Role::Stranger) if known.source().is_elsewhere() => true,

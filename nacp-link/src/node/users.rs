@@ -189,13 +189,6 @@ impl UsersMut<'_> {
         }
     }
 
-    /// Declares that a connection carries one HTTP request (specification, 21.1). Call it before its register.
-    pub fn set_visitor(self, peer: PeerId) {
-        if let Some(peer) = self.node.peers.get_mut(peer) {
-            peer.set_visitor();
-        }
-    }
-
     /// Lets a caller's id stand for its user, whoever has that id now (specification, 20.2.8). Returns the previous choice.
     pub const fn act_as(self, caller: Option<Box<Caller>>) -> Option<Box<Caller>> {
         std::mem::replace(&mut self.node.departed.current, caller)

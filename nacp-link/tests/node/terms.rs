@@ -329,23 +329,3 @@ fn an_admission_that_has_expired_is_asked_to_retry_and_changes_no_link() {
     );
     assert_eq!(causes(&world), ["registered", "disconnected"]);
 }
-
-/// Specification, 21.1.3.
-#[test]
-fn a_visit_is_not_reported_or_listed_and_has_no_grace_period() {
-    let mut world = start();
-    let (wire, _) = world.dial(CLIENT, SERVER);
-    let peer = world.wires[wire].peer(ACCEPTOR);
-    world.node(SERVER).users_mut().set_visitor(peer);
-    decide(&mut world, Verdict::Admit, &user(Some("ann")));
-    world.request(CLIENT, "s", "served");
-    world.run();
-    assert_eq!(value(&world, "served"), Some("ann"));
-    let node = world.node(SERVER);
-    let seen = (node.links().count(), node.apps().online().count());
-    assert_eq!((seen, node.info().links), ((0, 0), 1));
-
-    world.cut(wire);
-    assert_eq!(world.node(SERVER).info().links, 0);
-    assert_eq!(causes(&world), [""; 0]);
-}

@@ -40,11 +40,41 @@ impl Driver {
             .map(|revising| self.scheduler.enter(revising))
             .buffer_unordered(CONCURRENCY);
         let mut apps: Vec<_> = revised.filter_map(async |app| app?).collect().await;
+        #[cfg(feature = "http")]
+        apps.extend(self.revise_visits().await);
         cooperate().await;
         apps.sort_unstable();
         apps.dedup();
         apps
     }
+
+    /// Authenticates each open HTTP request again, and returns the ids of those that fail. Their own tasks end them.
+    #[cfg(feature = "http")]
+    async fn revise_visits(self: &Arc<Self>) -> Vec<AppId> {
+        let passes = Vec::from_iter(self.lock().visitors.passes.values().cloned());
+        let revised = stream::iter(passes).map(|pass| {
+            let driver = Arc::clone(self);
+            self.scheduler.enter(async move {
+                let admission = ask_again(&driver, &pass.applicant).await;
+                let has_failed = pass.record(&admission, true).is_none();
+                has_failed.then(|| report_revoked(&pass.applicant))
+            })
+        });
+        let revised = revised.buffer_unordered(CONCURRENCY);
+        revised.filter_map(async |app| app?).collect().await
+    }
+}
+
+async fn ask_again(driver: &Driver, applicant: &Applicant) -> Admission {
+    decide(driver, applicant).await.unwrap_or_else(|failure| {
+        tracing::error!(app = %applicant.app, "{failure}");
+        Verdict::Later.into()
+    })
+}
+
+fn report_revoked(applicant: &Applicant) -> AppId {
+    tracing::warn!(app = %applicant.app, from = applicant.remote, "disconnected an app that is no longer admitted");
+    applicant.app.clone()
 }
 
 async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Option<AppId> {
@@ -57,10 +87,7 @@ async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Opti
     let Admission {
         decision, terms, ..
     } = if validity.holds() {
-        decide(&driver, &applicant).await.unwrap_or_else(|failure| {
-            tracing::error!(app = %applicant.app, "{failure}");
-            Verdict::Later.into()
-        })
+        ask_again(&driver, &applicant).await
     } else {
         Admission::refuse()
     };
@@ -71,6 +98,5 @@ async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Opti
     } else if driver.drive(|state, now| state.node().revise_terms(now, peer, terms)) {
         return None;
     }
-    tracing::warn!(app = %applicant.app, from = applicant.remote, "disconnected an app that is no longer admitted");
-    Some(applicant.app)
+    Some(report_revoked(&applicant))
 }

@@ -15,7 +15,9 @@ use super::Driver;
 use crate::connections::peer::Identity;
 use crate::policy::Applicant;
 use crate::policy::admission::Admission;
-use crate::policy::refusals::Door;
+use crate::policy::refusals::{Door, Entry};
+#[cfg(feature = "http")]
+use crate::visitors::pass::Pass;
 
 /// The timeout of a policy decision (specification, section 10).
 const POLICY_LIMIT: Duration = Duration::from_secs(10);
@@ -58,11 +60,11 @@ pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Optio
     }
     let driver = Arc::clone(owner);
     owner.spawn(async move {
-        let (id, peer, is_visit) = (authorize.id, authorize.peer, authorize.is_visit);
+        let (id, peer) = (authorize.id, authorize.peer);
         let applicant = Applicant::new(authorize, identity);
         // The CA may have been replaced since the TLS handshake.
         let admission = if validity.holds() {
-            judge(&driver, &applicant, peer, id, is_visit).await
+            judge(&driver, &applicant, peer, id).await
         } else {
             Admission::refuse()
         };
@@ -102,13 +104,7 @@ fn log_refusal(door: &Door, applicant: &Applicant, client: &str, is_logged_out: 
 }
 
 /// Asks the policy, and delays a refusal where a credential could be guessed.
-async fn judge(
-    driver: &Driver,
-    applicant: &Applicant,
-    peer: PeerId,
-    id: AuthorizeId,
-    is_visit: bool,
-) -> Admission {
+async fn judge(driver: &Driver, applicant: &Applicant, peer: PeerId, id: AuthorizeId) -> Admission {
     let source = source_of(applicant.remote.as_deref(), &applicant.proof);
     let door = driver.refusals.door(source);
     // Apps behind a gateway show no credential that could be guessed, and share its address.
@@ -116,31 +112,64 @@ async fn judge(
         let decision = decide(driver, applicant).await;
         return decision.unwrap_or_else(|failure| report(&door, applicant, failure));
     }
-    // An HTTP request has a new id each time, so all of a source's share one line in the log.
-    let (app, guess) = (applicant.app.as_str(), applicant.guess());
-    let (client, claim) = match is_visit {
-        true => ("http/*", door.claim_of_visit(&applicant.headers, guess)),
-        false => (app, door.claim(app, guess)),
-    };
-    let Some(entry) = door.enter(claim).await else {
+    let app = applicant.app.as_str();
+    let Some(entry) = door.enter(door.claim(app, applicant.guess()), false).await else {
         return Verdict::Later.into();
     };
-    let decision = decide(driver, applicant).await;
+    check(driver, applicant, entry, app, || {
+        // A revision would close the connection during the delay, and the client would take its refusal for an outage.
+        if let Some(known) = driver.lock().connections.identity(peer) {
+            known.register.take_if(|register| register.id == id);
+        }
+    })
+    .await
+}
+
+/// As [`judge`], for an HTTP request. Those of a busy source wait for their turns.
+#[cfg(feature = "http")]
+pub(crate) async fn judge_visit(driver: &Arc<Driver>, pass: &Arc<Pass>) -> Admission {
+    let (door, applicant) = (driver.refusals.door(pass.source), &pass.applicant);
+    let claim = door.claim_of_visit(&applicant.headers, applicant.guess());
+    let Ok(Some(entry)) = timeout(POLICY_LIMIT, door.enter(claim, true)).await else {
+        return Verdict::Later.into();
+    };
+    // A revision must also find a request that the policy is deciding on.
+    (driver.lock().visitors.passes).insert(applicant.app.clone(), Arc::clone(pass));
+    let (driver, pass) = (Arc::clone(driver), Arc::clone(pass));
+    let checking = async move {
+        let unlist = || _ = driver.lock().visitors.passes.remove(&pass.applicant.app);
+        // Each request has a new id, so all of a source's share one line in the log.
+        check(&driver, &pass.applicant, entry, "http/*", unlist).await
+    };
+    let mut checking = Box::pin(checking);
+    match (&mut checking).now_or_never() {
+        Some(admission) => admission,
+        // A client that leaves must not escape the delay.
+        None => (tokio::spawn(checking).await).unwrap_or_else(|_| Verdict::Later.into()),
+    }
+}
+
+/// Asks the policy about an applicant whose turn has come. The refusals of one `client` are repeats.
+async fn check(
+    driver: &Driver,
+    applicant: &Applicant,
+    entry: Entry,
+    client: &str,
+    before_delay: impl FnOnce(),
+) -> Admission {
+    let (decision, door) = (decide(driver, applicant).await, &entry.door);
     // A policy that panics at a wrong token tells as much as one that refuses it.
     let has_panicked = matches!(decision, Err(PolicyFailure::Panicked));
-    let admission = decision.unwrap_or_else(|failure| report(&door, applicant, failure));
+    let admission = decision.unwrap_or_else(|failure| report(door, applicant, failure));
     let is_refused = admission.decision == Verdict::Refuse;
     if is_refused {
-        log_refusal(&door, applicant, client, admission.is_logged_out);
+        log_refusal(door, applicant, client, admission.is_logged_out);
     }
     if admission.is_logged_out {
         return admission;
     }
     if is_refused || has_panicked {
-        // A revision would close the connection during the delay, and the client would take its refusal for an outage.
-        if let Some(known) = driver.lock().connections.identity(peer) {
-            known.register.take_if(|register| register.id == id);
-        }
+        before_delay();
         entry.refuse().await;
     } else if admission.decision != Verdict::Later {
         entry.admit();

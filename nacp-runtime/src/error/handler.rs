@@ -113,7 +113,23 @@ impl HandlerError {
 
 impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for HandlerError {
     fn from(error: E) -> Self {
-        let error = error.into();
+        Self::passed_on(&*error.into(), is_string::<E>())
+    }
+}
+
+/// `TypeId` would need `E: 'static`, which a borrowed string is not.
+pub(super) fn is_string<E>() -> bool {
+    let strings = [
+        type_name::<String>(),
+        type_name::<&str>(),
+        type_name::<Cow<'_, str>>(),
+    ];
+    strings.contains(&type_name::<E>())
+}
+
+impl HandlerError {
+    /// Converts an error as `?` does.
+    pub(super) fn passed_on(error: &(dyn Error + 'static), is_string: bool) -> Self {
         let mut text = error.to_string();
         let mut source = error.source();
         while let Some(cause) = source {
@@ -125,13 +141,7 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for HandlerError {
             }
             source = cause.source();
         }
-        // `TypeId` would need `E: 'static`, which a borrowed string is not.
-        let strings = [
-            type_name::<String>(),
-            type_name::<&str>(),
-            type_name::<Cow<'_, str>>(),
-        ];
-        if strings.contains(&type_name::<E>()) || is_callers_doing(&*error) {
+        if is_string || is_callers_doing(error) {
             return Self::failed(text);
         }
         let id = error_id();

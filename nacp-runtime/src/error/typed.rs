@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::handler::HandlerError;
+use super::method::MethodError;
 use super::request::{Rejection, RequestError};
 use super::stream::StreamError;
 
@@ -90,7 +91,8 @@ pub enum Untyped {}
 /// | The method returns | The client gets |
 /// | --- | --- |
 /// | an `E` that implements `Display`, `Serialize` and `Deserialize` | `CallError<E>` |
-/// | [`CallError<E>`], so that `?` also works on a `StreamError` or a `RequestError` | `CallError<E>` |
+/// | [`MethodError<E>`], so that `?` works on any error | `CallError<E>` |
+/// | [`CallError<E>`], so that `?` passes on the error of a nested call | `CallError<E>` |
 /// | [`HandlerError`], so that `?` works on any error | `CallError`, with the text |
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent as a method's error",
@@ -102,6 +104,15 @@ pub trait ServiceError: 'static {
 
     /// Converts the error into its response.
     fn into_handler_error(self) -> HandlerError;
+
+    /// As that, and gives the method's own error its HTTP status.
+    #[doc(hidden)]
+    fn with_status(self, _status_of: fn(&Self::Value) -> Option<u16>) -> HandlerError
+    where
+        Self: Sized,
+    {
+        self.into_handler_error()
+    }
 }
 
 #[diagnostic::do_not_recommend]
@@ -110,6 +121,10 @@ impl<E: fmt::Display + Serialize + DeserializeOwned + Send + 'static> ServiceErr
 
     fn into_handler_error(self) -> HandlerError {
         HandlerError::typed(&self)
+    }
+
+    fn with_status(self, status_of: fn(&E) -> Option<u16>) -> HandlerError {
+        HandlerError::typed_with(&self, status_of(&self))
     }
 }
 
@@ -120,6 +135,31 @@ impl<E: fmt::Display + Serialize + DeserializeOwned + Send + 'static> ServiceErr
 
     fn into_handler_error(self) -> HandlerError {
         HandlerError::forward(self)
+    }
+
+    fn with_status(self, status_of: fn(&E) -> Option<u16>) -> HandlerError {
+        match self {
+            Self::Service(own) => own.with_status(status_of),
+            Self::Request(_) | Self::Stream(_) => self.into_handler_error(),
+        }
+    }
+}
+
+#[diagnostic::do_not_recommend]
+impl<E: fmt::Display + Serialize + DeserializeOwned + Send + 'static> ServiceError
+    for MethodError<E>
+{
+    type Value = E;
+
+    fn into_handler_error(self) -> HandlerError {
+        self.with_status(|_| None)
+    }
+
+    fn with_status(self, status_of: fn(&E) -> Option<u16>) -> HandlerError {
+        match self {
+            Self::Service(own) => own.with_status(status_of),
+            Self::Other(error) => error,
+        }
     }
 }
 
@@ -134,11 +174,16 @@ impl ServiceError for HandlerError {
 impl HandlerError {
     /// Creates a `processor-failed` error with the text and the value of `error`, which a client reads as [`CallError::Service`].
     ///
-    /// If the value cannot be encoded, only the text is sent.
+    /// If the value cannot be encoded, only the text is sent. Over HTTP its status is 409.
     pub fn typed(error: &(impl fmt::Display + Serialize)) -> Self {
+        Self::typed_with(error, None)
+    }
+
+    fn typed_with(error: &(impl fmt::Display + Serialize), status: Option<u16>) -> Self {
         let failure = TypedFailure {
             error: error.to_string(),
             value: error,
+            status,
         };
         match Payload::new(&failure) {
             Ok(payload) => Self::custom(FAILED, payload),
@@ -170,4 +215,10 @@ impl HandlerError {
 struct TypedFailure<E> {
     error: String,
     value: E,
+    #[serde(
+        rename = "httpStatus",
+        skip_deserializing,
+        skip_serializing_if = "Option::is_none"
+    )]
+    status: Option<u16>,
 }

@@ -109,6 +109,16 @@ impl Incoming {
         HandlerError::of(skipped(run))
     }
 
+    /// Returns a test of whether the request has been aborted, abandoned or handed back, which can be used after it has proceeded.
+    #[doc(hidden)]
+    pub fn cancellation(&self) -> impl Fn() -> bool + Send + use<> {
+        let run = Arc::clone(&self.invocation.run);
+        move || {
+            let input = run.input.lock();
+            input.is_abandoned || input.interrupted.is_some()
+        }
+    }
+
     /// Returns the caller's app id.
     pub fn caller(&self) -> &AppId {
         self.invocation.caller()

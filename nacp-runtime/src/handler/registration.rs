@@ -35,6 +35,10 @@ pub struct Registration {
     pub cancels_abandoned: bool,
     /// Runs around the handler, the outermost first.
     pub middleware: Vec<Middleware>,
+    /// What HTTP needs to know of its types.
+    #[cfg(feature = "http")]
+    #[doc(hidden)]
+    pub signature: nacp_jobs::http::Signature,
     handler: Arc<dyn Wrappable>,
 }
 
@@ -49,6 +53,8 @@ impl Registration {
             streaming: None,
             cancels_abandoned: false,
             middleware: Vec::new(),
+            #[cfg(feature = "http")]
+            signature: nacp_jobs::http::Signature::default(),
             handler: Arc::new(Timed::new(handler)),
         }
     }
@@ -122,6 +128,8 @@ pub(crate) fn register(
     for new in handlers {
         let is_cancellable = new.is_cancellable();
         let (handler, entry) = (new.wrapped(middleware), new.entry);
+        #[cfg(feature = "http")]
+        table.set_signature(new.kind, entry.name.clone(), new.signature);
         if new.kind == RequestKind::Ability {
             table.add_ability(entry, handler);
             continue;

@@ -1,8 +1,9 @@
 //! Buffers and converts the bodies of a visit within its link's limits (specification, 21.1.4 and 21.1.5).
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use nacp_jobs::http::{Problem, json};
+use nacp_jobs::http::{Check, Problem, json};
 use nacp_link::Consumer;
 use nacp_proto::{AppId, Charge, Payload};
 use tokio_util::sync::CancellationToken;
@@ -45,8 +46,12 @@ impl Room {
         self.resize(bytes)
     }
 
-    /// Converts a body that is charged. The returned charge is that of the argument.
-    pub(super) async fn read(self, body: Vec<u8>) -> Result<(Payload, Charge), Problem> {
+    /// Converts a body that is charged, and checks the argument. The returned charge is that of the argument.
+    pub(super) async fn read(
+        self,
+        body: Vec<u8>,
+        check: Option<Check>,
+    ) -> Result<(Payload, Charge), Problem> {
         self.convert(body.len(), move |mut room| {
             let argument = json::read(&body, &mut |bytes| {
                 let both = body.len() as u64 + bytes;
@@ -54,6 +59,12 @@ impl Room {
                 room.check_memory(both)?;
                 room.resize(both)
             })?;
+            // A panic is left to the handler, which reports it.
+            let checked =
+                check.and_then(|check| catch_unwind(AssertUnwindSafe(|| check(&argument))).ok());
+            if let Some(Err(why)) = checked {
+                return Err(Problem::bad_argument(&why));
+            }
             room.charge.resize(argument.len() as u64);
             Ok((argument, room.charge))
         })

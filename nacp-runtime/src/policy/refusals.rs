@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::Source;
-use nacp_net::HttpHeaders;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use crate::clock::now;
@@ -25,7 +24,7 @@ const FORGOTTEN: Duration = Duration::from_secs(60);
 /// the limit, its further registrations wait. [`Exemptions`] neither wait nor count.
 const DELAYED: usize = 8;
 
-/// The limit on a source's concurrent registrations that are not exempt. Further ones are asked to retry.
+/// The limit on a source's concurrent registrations that are not exempt. Further ones are asked to retry, or over HTTP wait.
 const APPLICANTS: usize = 64;
 
 /// The refusals logged per source and minute, so that unauthenticated peers cannot flood the log.
@@ -42,7 +41,7 @@ pub(crate) struct Refusals(Mutex<HashMap<Source, Arc<Door>>>);
 #[derive(Debug)]
 pub(crate) struct Door {
     delayed: Semaphore,
-    applicants: Semaphore,
+    applicants: Arc<Semaphore>,
     exemptions: Mutex<Exemptions>,
     key: RandomState,
     refused: Mutex<Refused>,
@@ -78,7 +77,7 @@ impl Door {
         let last = Instant::now();
         Self {
             delayed: Semaphore::new(DELAYED),
-            applicants: Semaphore::new(APPLICANTS),
+            applicants: Arc::new(Semaphore::new(APPLICANTS)),
             exemptions: Mutex::default(),
             key: RandomState::new(),
             refused: Mutex::new(Refused { times: 0, last }),
@@ -97,7 +96,12 @@ impl Door {
 
     /// Returns the claim of an HTTP request, which has a new app id each time. A script that repeats a revoked token with other keys
     /// or bodies must not use up its source's exemptions.
-    pub(crate) fn claim_of_visit(&self, headers: &HttpHeaders, guess: impl Hash) -> Claim {
+    #[cfg(feature = "http")]
+    pub(crate) fn claim_of_visit(
+        &self,
+        headers: &nacp_net::HttpHeaders,
+        guess: impl Hash,
+    ) -> Claim {
         let guess = self.key.hash_one(guess);
         let token = headers
             .get("authorization")
@@ -110,16 +114,21 @@ impl Door {
         }
     }
 
-    /// Unless the claim is exempt, waits as long as too many refusals are delayed. Returns `None` if too many wait.
-    pub(crate) async fn enter(&self, claim: Claim) -> Option<Entry<'_>> {
+    /// Unless the claim is exempt, waits as long as too many refusals are delayed. Returns `None` if too many others wait, unless it
+    /// `queues` behind them.
+    pub(crate) async fn enter(self: &Arc<Self>, claim: Claim, queues: bool) -> Option<Entry> {
         let mut permit = None;
         if !self.exemptions.lock().begin(now(), claim) {
-            permit = Some(self.applicants.try_acquire().ok()?);
+            let applicants = Arc::clone(&self.applicants);
+            permit = Some(match queues {
+                true => applicants.acquire_owned().await.ok()?,
+                false => applicants.try_acquire_owned().ok()?,
+            });
             // It is never closed.
             drop(self.delayed.acquire().await);
         }
         Some(Entry {
-            door: self,
+            door: Arc::clone(self),
             claim,
             permit,
         })
@@ -159,14 +168,14 @@ impl Door {
 }
 
 /// A registration whose credential may be checked.
-pub(crate) struct Entry<'a> {
-    door: &'a Door,
+pub(crate) struct Entry {
+    pub(crate) door: Arc<Door>,
     claim: Claim,
     /// `None` if it is exempt.
-    permit: Option<SemaphorePermit<'a>>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Entry<'_> {
+impl Entry {
     pub(crate) fn admit(self) {
         self.door.exemptions.lock().checked(self.claim, None);
     }
@@ -182,7 +191,7 @@ impl Entry<'_> {
     }
 }
 
-impl Drop for Entry<'_> {
+impl Drop for Entry {
     fn drop(&mut self) {
         if self.permit.is_none() {
             self.door.exemptions.lock().finish(self.claim);
@@ -229,17 +238,20 @@ mod tests {
             credential,
             client: 0,
         };
-        let _exempt = (eve.enter(guess(0)).await, other.enter(guess(0)).await);
+        let _exempt = (
+            eve.enter(guess(0), false).await,
+            other.enter(guess(0), false).await,
+        );
         for n in 1..=DELAYED as u64 {
             let door = Arc::clone(&eve);
-            tokio::spawn(async move { door.enter(guess(n)).await.unwrap().refuse().await });
+            tokio::spawn(async move { door.enter(guess(n), false).await.unwrap().refuse().await });
         }
         tokio::task::yield_now().await;
         let began = Instant::now();
-        other.enter(guess(9)).await.unwrap();
+        other.enter(guess(9), false).await.unwrap();
         assert_eq!(began.elapsed(), Duration::ZERO);
         let mut entries = Vec::new();
-        while let Some(entry) = eve.enter(guess(9)).await {
+        while let Some(entry) = eve.enter(guess(9), false).await {
             entries.push(entry);
         }
         assert_eq!(began.elapsed(), SHORTEST);

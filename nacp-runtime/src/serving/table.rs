@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use hashbrown::{HashMap, HashSet};
+#[cfg(feature = "http")]
+use nacp_jobs::http::Signature;
 use nacp_jobs::{Failure, HandlerId, Start};
 use nacp_link::{Answer, Requested};
 use nacp_proto::{Decl, Entry, Payload, RequestKind, Text};
@@ -19,6 +21,9 @@ pub(crate) struct Handlers<H> {
     decl: Decl,
     /// The declared jobs that are a hub's, and have no handler here.
     reserved: HashSet<Text>,
+    /// By name, those of the ability and of the job.
+    #[cfg(feature = "http")]
+    signatures: HashMap<Text, [Signature; 2]>,
 }
 
 impl<H> Handlers<H> {
@@ -28,6 +33,8 @@ impl<H> Handlers<H> {
             jobs: HashMap::new(),
             decl: Decl::default(),
             reserved: HashSet::new(),
+            #[cfg(feature = "http")]
+            signatures: HashMap::new(),
         }
     }
 
@@ -45,6 +52,19 @@ impl<H> Handlers<H> {
         self.decl.events.push(entry);
     }
 
+    #[cfg(feature = "http")]
+    pub(crate) fn set_signature(&mut self, kind: RequestKind, name: Text, signature: Signature) {
+        self.signatures.entry(name).or_default()[usize::from(kind == RequestKind::Event)] =
+            signature;
+    }
+
+    /// Returns the signature of the ability with this name, if there is one, and that of the job.
+    #[cfg(feature = "http")]
+    pub(crate) fn signatures(&self, name: &str) -> (Option<Signature>, Signature) {
+        let [call, job] = self.signatures.get(name).copied().unwrap_or_default();
+        (self.abilities.contains_key(name).then_some(call), job)
+    }
+
     /// Returns `None` if there is no such handler. A job's stays until it is [released](Self::release), and an ability's is returned.
     pub(crate) fn remove(
         &mut self,
@@ -57,6 +77,10 @@ impl<H> Handlers<H> {
             RequestKind::Event => return None,
         };
         entries(&mut self.decl, kind).retain(|entry| entry.name != name);
+        #[cfg(feature = "http")]
+        if !self.contains(RequestKind::Ability, name) && !self.contains(RequestKind::Event, name) {
+            self.signatures.remove(name);
+        }
         Some(removed)
     }
 

@@ -2,8 +2,8 @@
 
 use axum::body::Body;
 use axum::http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
-    X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_ENCODING, ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, LOCATION, RETRY_AFTER,
+    WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse as _, Response};
@@ -17,13 +17,19 @@ const JSON: &str = "application/json";
 /// The seconds until a client should poll or retry.
 const DELAY: &str = "1";
 
+/// The headers of every response. Two users' jobs can have one address, and a download may be anything.
+pub(super) const COMMON: [(HeaderName, &str); 2] = [
+    (CACHE_CONTROL, "no-store"),
+    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+];
+
 /// The JSON of a progress update or of an error's value, or why there is none.
 type Attachment = Result<Vec<u8>, Problem>;
 
 pub(super) async fn of_outcome(
     outcome: Result<Reply, Problem>,
-    location: String,
-    mut visit: Visit,
+    location: impl FnOnce() -> String,
+    visit: Visit,
 ) -> Response {
     let payload = match &outcome {
         Ok(Reply::Result(result)) => Some(result.clone()),
@@ -50,6 +56,7 @@ pub(super) async fn of_outcome(
         Ok(Reply::Unfinished { state, .. }) => state_of(state),
         Ok(Reply::Accepted | Reply::Result(_)) => json!({}),
     };
+    let location = location();
     fields["location"] = location.as_str().into();
     let body = with_field(&fields, "progress", json);
     let headers = vec![(LOCATION, location.as_str()), (RETRY_AFTER, DELAY)];
@@ -65,22 +72,57 @@ pub(super) fn of_problem(
     value: Option<Attachment>,
     visit: Option<Visit>,
 ) -> Response {
-    let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let status = status_of(problem);
     let headers = [
         problem.is_temporary().then_some((RETRY_AFTER, DELAY)),
-        problem.allow.map(|methods| (ALLOW, methods)),
+        (problem.accepted).map(|accepted| match status == StatusCode::METHOD_NOT_ALLOWED {
+            true => (ALLOW, accepted),
+            false => (ACCEPT_ENCODING, accepted),
+        }),
         // A 401 must name a scheme. This one opens no dialog in a browser.
         (status == StatusCode::UNAUTHORIZED).then_some((WWW_AUTHENTICATE, "Bearer")),
     ];
+    let (headers, body) = (
+        headers.into_iter().flatten().collect(),
+        document_of(problem, value),
+    );
+    finish(status, "application/problem+json", headers, body, visit)
+}
+
+pub(super) fn document_of(problem: &Problem, value: Option<Attachment>) -> Vec<u8> {
     let fields = json!({
         "status": problem.status,
-        "title": status.canonical_reason(),
+        "title": status_of(problem).canonical_reason().unwrap_or("Error"),
         "reason": problem.reason,
         "detail": problem.detail,
     });
-    let body = with_field(&fields, "value", value);
-    let headers = headers.into_iter().flatten().collect();
-    finish(status, "application/problem+json", headers, body, visit)
+    with_field(&fields, "value", value)
+}
+
+fn status_of(problem: &Problem) -> StatusCode {
+    StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+}
+
+/// Leaves a span for a request that has reached no middleware. A line in the log is only for debugging, since anybody can cause one.
+pub(super) fn trace(path: &str, problem: &Problem) {
+    if problem.is_outcome {
+        return;
+    }
+    // The name may be anything, and an unknown one must not become a span's method.
+    let (status, reason) = (problem.status, problem.reason.as_str());
+    let is_error = status >= 500;
+    let span = tracing::info_span!(
+        target: "nacp::request",
+        "refusal",
+        rpc.system.name = "nacp",
+        rpc.status_code = reason,
+        http.response.status_code = status,
+        url.path = &path[..path.floor_char_boundary(256)],
+        otel.kind = "server",
+        "error.type" = is_error.then_some(reason),
+        otel.status_code = is_error.then_some("error"),
+    );
+    tracing::debug!(target: "nacp::request", parent: &span, "refused an HTTP request");
 }
 
 /// Returns an object's text, with the field `name` or `omitted` if there is an attachment.
@@ -106,16 +148,10 @@ fn finish(
     visit: Option<Visit>,
 ) -> Response {
     let length = body.len().to_string();
-    let common = [
-        (CONTENT_TYPE, content_type),
-        (CONTENT_LENGTH, &length),
-        // Two users' jobs can have one address.
-        (CACHE_CONTROL, "no-store"),
-        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
+    let own = [(CONTENT_TYPE, content_type), (CONTENT_LENGTH, &length)];
     let body = match visit.filter(|_| !Visit::is_small(&body)) {
         Some(visit) => Body::from_stream(visit.deliver(body)),
         None => Body::from(body),
     };
-    (status, common, AppendHeaders(headers), body).into_response()
+    (status, COMMON, own, AppendHeaders(headers), body).into_response()
 }

@@ -30,12 +30,11 @@ async fn visit(server: NApp, user: &str, line: &str, key: Option<&str>) -> (u16,
     let (method, path) = line.split_once(' ').unwrap();
     let mut request = http::Request::builder().method(method).uri(path);
     if let Some(key) = key {
-        request = request.header("idempotency-key", key);
+        request = (request.header("idempotency-key", key)).header("prefer", "respond-async");
     }
     let request = request
         .header("authorization", user)
-        .header("content-type", "application/json")
-        .header("prefer", "respond-async");
+        .header("content-type", "application/json");
     let router = nacp::axum::http(&server).unwrap();
     let response = router.oneshot(request.body(Body::empty()).unwrap());
     let (head, body) = response.await.unwrap().into_parts();

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use super::client::Response;
 use super::{Site, order, receipt};
 
 #[tokio::test]
@@ -141,11 +142,14 @@ async fn bad_input_gets_a_problem_and_starts_nothing() {
         (site.post("Shop.place?key=a", ""), 400, "malformed", "`Idempotency-Key`"),
         (site.post("Shop.sell", ""), 404, "not-found", "`Shop.sell`"),
         (site.post("%ff", ""), 400, "malformed", "the name is not UTF-8"),
-        (site.post("NApp.jobs", ""), 404, "not-found", "`NApp.jobs`"),
+        (site.post("NApp.jobs", ""), 405, "unsupported", "GET, HEAD"),
         (site.post("NApp.introduce", ""), 404, "not-found", "`NApp.introduce`"),
-        (site.post("Shop.export", ""), 400, "unsupported", "WebSocket route"),
         (site.post("Shop.import", ""), 400, "unsupported", "WebSocket route"),
-        (site.post("Shop.stock", ""), 400, "unsupported", "WebSocket route"),
+        (site.post("Shop.confirm", ""), 400, "unsupported", "WebSocket route"),
+        (good().header("prefer", "respond-async"), 400, "malformed", "needs an `Idempotency-Key`"),
+        (site.submit("Shop.place", "\"\"", ""), 400, "malformed", "1 to 256 bytes"),
+        (site.submit("Shop.place", "\"a", ""), 400, "malformed", "no valid quoted string"),
+        (site.submit("Shop.place", "a", "{}"), 422, "bad-argument", "missing field `order`"),
         (site.submit("Shop.place", "", ""), 400, "malformed", "1 to 256 bytes"),
         (site.submit("Shop.place", &"k".repeat(257), ""), 400, "malformed", "1 to 256 bytes"),
         (site.request("GET", "/api/Shop.place"), 400, "malformed", "`?key=`"),
@@ -174,6 +178,33 @@ async fn another_method_is_told_which_are_allowed() {
         response.problem(405, "unsupported");
         assert_eq!(response.header("allow"), Some(allowed));
     }
+}
+
+#[tokio::test]
+async fn a_compressed_body_is_told_which_encoding_is_accepted() {
+    let site = Site::start(|it| it).await;
+    let request = site.post("Shop.quote", "").header("content-encoding", "br");
+    let response = request.send().await;
+    assert_eq!(response.header("accept-encoding"), Some("identity"));
+}
+
+#[tokio::test]
+async fn an_idempotent_call_accepts_a_key() {
+    #[nacp::service]
+    trait Math {
+        #[nacp(idempotent)]
+        async fn double(&self, number: u8) -> Result<u8, HandlerError>;
+    }
+    impl Math for () {
+        async fn double(&self, number: u8) -> Result<u8, HandlerError> {
+            Ok(2 * number)
+        }
+    }
+    let site = Site::start(|it| it.handlers(Math::into_handlers(()))).await;
+    let request = site
+        .post("Math.double", r#"{"number":2}"#)
+        .header("idempotency-key", "a");
+    assert_eq!(request.send().await.json(200), 4);
 }
 
 #[derive(Debug, Serialize, thiserror::Error)]
@@ -219,7 +250,18 @@ async fn a_handler_gets_only_the_listed_headers() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_abandons_its_request() {
+async fn cookies_that_come_in_several_headers_are_joined_as_cookies() {
+    let cookie =
+        async |ctx: AbilityContext, (): ()| Ok::<_, HandlerError>(ctx.headers()["cookie"].clone());
+    let site = Site::start(|it| it.ability("cookie", cookie).forward_headers(["cookie"])).await;
+    let request = site
+        .post("cookie", "")
+        .header("cookie", "a=1\r\ncookie: b=2");
+    assert_eq!(request.send().await.json(200), "a=1; b=2");
+}
+
+#[tokio::test]
+async fn a_client_that_leaves_abandons_only_its_request() {
     let (steps, mut seen) = mpsc::unbounded_channel();
     let wait = move |ctx: AbilityContext, (): ()| {
         let steps = steps.clone();
@@ -232,6 +274,11 @@ async fn a_client_that_leaves_abandons_its_request() {
     let site = Site::start(|it| it.ability("wait", wait)).await;
     let connection = site.post("wait", "").start().await;
     assert_eq!(within("the start", seen.recv()).await, Some("started"));
+    let other = site.post("Shop.quote", order(Order::new(1).slow()));
+    let other = other.start().await;
+    site.store.wait_started(1).await;
     drop(connection);
     assert_eq!(within("the end", seen.recv()).await, Some("given up"));
+    site.store.release();
+    assert_eq!(Response::read(other).await.json(200), receipt("ann", 1));
 }

@@ -5,8 +5,11 @@ use std::net::SocketAddr;
 
 use nacp_test_support::deadline::within;
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
+};
 use tokio::net::TcpStream;
+use tower::ServiceExt as _;
 
 #[derive(Clone)]
 pub(super) struct Request {
@@ -21,6 +24,44 @@ pub(super) struct Response {
     pub(super) status: u16,
     pub(super) headers: BTreeMap<String, String>,
     pub(super) body: String,
+}
+
+pub(super) struct Growing {
+    pub(super) head: Response,
+    stream: BufReader<TcpStream>,
+}
+
+impl Growing {
+    /// Returns the next chunk, which is empty at the end, or `None` if the body is cut off.
+    pub(super) async fn chunk(&mut self) -> Option<Vec<u8>> {
+        let mut line = String::new();
+        within("a chunk", self.stream.read_line(&mut line))
+            .await
+            .ok()?;
+        let length = usize::from_str_radix(line.trim(), 16).ok()?;
+        let mut chunk = vec![0; length + 2];
+        within("its bytes", self.stream.read_exact(&mut chunk))
+            .await
+            .ok()?;
+        chunk.truncate(length);
+        Some(chunk)
+    }
+
+    /// Returns the next event, which is one chunk.
+    pub(super) async fn event(&mut self) -> String {
+        String::from_utf8(self.chunk().await.unwrap()).unwrap()
+    }
+
+    /// Returns the rest of the body, and whether that is complete.
+    pub(super) async fn rest(mut self) -> (Vec<u8>, bool) {
+        let mut body = Vec::new();
+        loop {
+            match self.chunk().await {
+                Some(chunk) if !chunk.is_empty() => body.extend(chunk),
+                end => return (body, end.is_some()),
+            }
+        }
+    }
 }
 
 impl Request {
@@ -68,29 +109,62 @@ impl Request {
         stream
     }
 
+    /// Sends the request, and reads the head of a response whose body grows.
+    pub(super) async fn follow(self) -> Growing {
+        let mut stream = BufReader::new(self.start().await);
+        let head = Response::read_head(&mut stream).await;
+        assert_eq!(
+            head.header("transfer-encoding"),
+            Some("chunked"),
+            "{head:?}"
+        );
+        Growing { head, stream }
+    }
+
+    /// Passes the request to the app's router, without a connection.
+    pub(super) async fn serve(self, app: &nacp::NApp) -> axum::response::Response {
+        let (method, path) = self.line.split_once(" /api").unwrap();
+        let mut request = http::Request::builder().method(method);
+        for (name, value) in self.headers {
+            request = request.header(name, value);
+        }
+        let request = request.uri(path.strip_suffix(" HTTP/1.1").unwrap());
+        let request = request.body(axum::body::Body::from(self.body)).unwrap();
+        nacp::axum::http(app)
+            .unwrap()
+            .oneshot(request)
+            .await
+            .unwrap()
+    }
+
     pub(super) async fn send(self) -> Response {
         Response::read(self.start().await).await
     }
 }
 
 impl Response {
-    /// Reads one response, or as much of its body as arrives.
-    pub(super) async fn read(mut stream: impl AsyncRead + Unpin) -> Self {
+    async fn read_head(mut stream: impl AsyncRead + Unpin) -> Self {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             head.push(within("a head", stream.read_u8()).await.unwrap().into());
         }
         let headers = head.lines().filter_map(|line| line.split_once(": "));
-        let mut response = Self {
+        let response = Self {
             status: head["HTTP/1.1 ".len()..][..3].parse().unwrap(),
             headers: headers.map(|(name, it)| (name.into(), it.into())).collect(),
             body: String::new(),
         };
-        let length = response.header("content-length").unwrap().parse();
+        assert_eq!(response.header("cache-control"), Some("no-store"), "{head}");
+        response
+    }
+
+    /// Reads one response, or as much of its body as arrives.
+    pub(super) async fn read(mut stream: impl AsyncRead + Unpin) -> Self {
+        let mut response = Self::read_head(&mut stream).await;
+        let length = response.header("content-length").unwrap_or("0").parse();
         let mut body = stream.take(length.unwrap());
         let read = within("a body", body.read_to_string(&mut response.body));
         read.await.unwrap();
-        assert_eq!(response.header("cache-control"), Some("no-store"), "{head}");
         response
     }
 

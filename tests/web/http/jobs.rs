@@ -37,15 +37,16 @@ async fn a_job_is_submitted_polled_and_joined_by_a_page() {
     let location = "/api/Shop.ship?key=a";
     let response = site.submit("Shop.ship", "a", order(first.clone()));
     let response = response.send().await;
-    assert_eq!(response.json(202), json!({ "location": location }));
-    assert_eq!(response.header("location"), Some(location));
+    let relative = "Shop.ship?key=a";
+    assert_eq!(response.json(202), json!({ "location": relative }));
+    assert_eq!(response.header("location"), Some(relative));
     let queued = site.submit("Shop.ship", "b", order(second));
     queued.send().await.json(202);
 
     let state = async |location| site.request("GET", location).send().await.json(202);
-    let running = json!({ "location": location, "state": "runs" });
+    let running = json!({ "location": relative, "state": "runs" });
     assert_eq!(state(location).await, running);
-    let waiting = json!({ "location": "/api/Shop.ship?key=b", "state": "waits", "place": 1 });
+    let waiting = json!({ "location": "Shop.ship?key=b", "state": "waits", "place": 1 });
     assert_eq!(state("/api/Shop.ship?key=b").await, waiting);
 
     let (_page, shop) = site.page("ann").await;
@@ -99,7 +100,7 @@ async fn a_keyed_job_outlives_its_client_and_a_repeat_gets_its_result() {
     let connection = request.clone().header("idempotency-key", "a").start().await;
     site.store.wait_started(1).await;
     drop(connection);
-    site.until("the link's end", |app| app.info().links == 0)
+    site.until("the request's end", |app| app.info().running == 0)
         .await;
     site.store.release();
     let repeat = request.header("idempotency-key", "\"a\"").send().await;
@@ -134,13 +135,17 @@ fn with_failing_job(builder: Builder) -> Builder {
 async fn a_repeat_gets_the_same_failure_and_another_argument_is_refused() {
     let site = Site::start(with_failing_job).await;
     let post = |body| site.post("fail", body).header("idempotency-key", "a");
-    for body in [r#"{"a":1,"b":2}"#, r#"{ "b": 2.0, "a": 1 }"#] {
-        let problem = post(body).send().await.problem(500, "processor-failed");
-        assert_eq!(problem["detail"], "run 1");
+    for (body, mark) in [
+        (r#"{"a":1,"b":2}"#, None),
+        (r#"{ "b": 2.0, "a": 1 }"#, Some("true")),
+    ] {
+        let response = post(body).send().await;
+        assert_eq!(response.problem(500, "processor-failed")["detail"], "run 1");
+        assert_eq!(response.header("idempotent-replayed"), mark);
     }
-    post("3").send().await.problem(409, "key-in-use");
+    post("3").send().await.problem(422, "key-in-use");
     let other = site.submit("fail", "a", "3").send().await;
-    other.problem(409, "key-in-use");
+    other.problem(422, "key-in-use");
 }
 
 #[tokio::test]
@@ -152,7 +157,7 @@ async fn a_request_whose_body_is_late_does_not_replace_a_failure() {
         .await;
     post("1").send().await.problem(500, "processor-failed");
     late.write_all(b"2").await.unwrap();
-    Response::read(late).await.problem(409, "key-in-use");
+    Response::read(late).await.problem(422, "key-in-use");
 }
 
 #[tokio::test]
@@ -177,10 +182,51 @@ async fn a_key_stays_text_in_its_location() {
     let site = Site::start(|it| it).await;
     let submitted = site.submit("Shop.place", "../a b+&#%é\"<", order(Order::new(1)));
     let location = "/api/Shop.place?key=..%2Fa%20b%2B%26%23%25%C3%A9%22%3C";
-    assert_eq!(submitted.send().await.header("location"), Some(location));
+    let response = submitted.send().await;
+    assert_eq!(response.header("location"), location.strip_prefix("/api/"));
     assert_eq!(outcome(&site, location).await.json(200), receipt("ann", 1));
     let as_a_form = location.replace("%20", "+");
     assert_eq!(outcome(&site, &as_a_form).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_quoted_key_is_its_text_without_escapes() {
+    let site = Site::start(|it| it).await;
+    let submitted = site.submit("Shop.place", r#""a\"b\\""#, order(Order::new(1)));
+    let response = submitted.send().await;
+    assert_eq!(response.header("location"), Some("Shop.place?key=a%22b%5C"));
+}
+
+#[tokio::test]
+async fn an_invalid_argument_is_refused_at_once_and_leaves_its_key_free() {
+    let site = Site::start(|it| it).await;
+    let busy = site.submit("Shop.ship", "busy", order(Order::new(1).slow()));
+    busy.send().await.json(202);
+    let invalid = site.submit("Shop.ship", "a", "{}").send().await;
+    invalid.problem(422, "bad-argument");
+    site.store.release();
+    let corrected = site.submit("Shop.ship", "a", order(Order::new(2)));
+    let response = corrected.without("prefer").send().await;
+    assert_eq!(response.json(200), receipt("ann", 2));
+    assert_eq!(response.header("idempotent-replayed"), None);
+}
+
+#[tokio::test]
+async fn a_request_waits_as_long_as_it_prefers() {
+    let site = Site::start(|it| it).await;
+    let submit = |key, order| site.submit("Shop.place", key, super::order(order));
+    let quick = submit("quick", Order::new(1)).header("prefer", "respond-async, wait=600");
+    assert_eq!(quick.send().await.json(200), receipt("ann", 1));
+
+    let slow = submit("slow", Order::new(2).slow()).header("prefer", "wait=1");
+    let location = "Shop.place?key=slow";
+    assert_eq!(slow.send().await.json(202), json!({ "location": location }));
+    let poll = |wait| (site.request("GET", "/api/Shop.place?key=slow")).header("prefer", wait);
+    let long = poll("wait=600").start().await;
+    let state = json!({ "location": location, "state": "runs" });
+    assert_eq!(poll("wait=1").send().await.json(202), state);
+    site.store.release();
+    assert_eq!(Response::read(long).await.json(200), receipt("ann", 2));
 }
 
 #[tokio::test]

@@ -111,8 +111,7 @@ async fn an_unfinished_body_is_charged_until_its_client_leaves() {
     let is_charged = |app: &NApp| app.info().memory >= MIB as u64;
     site.until("the charge", is_charged).await;
     drop(connection);
-    site.until("the release", |app| app.info().memory == 0)
-        .await;
+    site.until_released().await;
 }
 
 /// Adds a call that returns so many bytes.
@@ -134,8 +133,7 @@ async fn an_unread_result_is_charged_until_it_stalls() {
         .await
         .unwrap();
     assert!(site.app.info().memory >= 32 * MIB as u64);
-    site.until("the release", |app| app.info().memory == 0)
-        .await;
+    site.until_released().await;
     let cut = Response::read(connection).await;
     assert_eq!(cut.header("content-length"), Some("33554434"));
     assert!(cut.body.len() < 32 * MIB);
@@ -180,8 +178,7 @@ async fn a_user_at_the_memory_limit_gets_no_large_progress() {
     let state = site.request("GET", "/api/talk?key=a");
     let progress = async { while state.clone().send().await.body.len() < MIB {} };
     within("the progress", progress).await;
-    site.until("the release", |app| app.info().memory == 0)
-        .await;
+    site.until_released().await;
     let mut waiting = Vec::new();
     for count in 1..=21 {
         let slow = order(Order::new(1).slow().padded(MIB / 4));
@@ -263,15 +260,14 @@ async fn a_result_that_is_being_read_keeps_its_link_at_the_limit() {
 }
 
 #[tokio::test]
-async fn without_a_policy_a_local_request_keeps_its_link_at_the_limit() {
+async fn without_a_policy_the_requests_of_a_source_share_a_link() {
     let store = Store::default();
     let builder = NApp::builder("shop").handlers(store.clone().into_handlers());
-    let builder = builder.admit_everybody().config(|it| it.max_links(2));
+    let builder = builder.admit_everybody().config(|it| it.max_links(1));
     let site = Site::serve(builder, store).await;
     let slow = site.post("Shop.quote", order(Order::new(1).slow()));
     let open = [slow.clone().start().await, slow.clone().start().await];
     site.store.wait_started(2).await;
-    slow.send().await.problem(503, "limit-reached");
     site.store.release();
     for connection in open {
         Response::read(connection).await.json(200);

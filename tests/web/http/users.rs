@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use nacp::auth::{Admission, Allowed, Applicant, Certificates, Grants, Secrets};
 use nacp::{AppId, NApp};
-use nacp_proto::MessageType;
 use nacp_test_deployed::Order;
 use nacp_test_support::deadline::within;
 use nacp_test_support::logs;
-use tokio::sync::mpsc;
+use serde_json::json;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::client::{Request, Response};
@@ -27,6 +28,7 @@ async fn a_request_without_a_valid_credential_learns_nothing() {
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
     }
     assert_eq!(site.store.started(), []);
+    assert_eq!(site.app.info().links, 0);
 }
 
 #[tokio::test]
@@ -73,32 +75,96 @@ async fn each_guess_of_a_source_takes_longer_and_one_is_logged() {
     assert_eq!(logs::count_logged("Bearer"), 0);
 }
 
-#[tokio::test]
-async fn repeats_of_a_revoked_token_leave_the_exemptions_to_others() {
+/// Guesses more often than are exempt and may wait together, and then sends a valid request.
+async fn guess_and_log_in(vary: impl Fn(Request, usize) -> Request) {
     let site = Site::start(|it| it).await;
     let revoked = quote(&site).header("authorization", "Bearer revoked");
-    // More than are exempt and may wait together. Each leaves at once.
-    for count in 1..=128 + 64 + 8 {
-        let _connection = revoked.clone().start().await;
-        let has_registered =
-            |app: &NApp| app.totals().received_of(Some(MessageType::Register)) == count;
-        site.until("its register", has_registered).await;
+    revoked.clone().send().await.problem(401, "unauthorized");
+    let mut guesses = Vec::new();
+    for count in 0..128 + 64 + 8 {
+        // In the test's task, so that each has reached the throttle when it is pending.
+        let mut guess = Box::pin(vary(revoked.clone(), count).serve(&site.app));
+        assert!(futures_util::poll!(&mut guess).is_pending());
+        guesses.push(guess);
     }
-    quote(&site).send().await.json(200);
+    let valid = quote(&site).serve(&site.app);
+    assert_eq!(within("a response", valid).await.status(), 200);
+    let answered = futures_util::future::select_all(guesses);
+    assert!(futures_util::poll!(answered).is_pending());
+}
+
+#[tokio::test]
+async fn repeats_of_a_revoked_token_leave_the_exemptions_to_others() {
+    guess_and_log_in(|request, _| request).await;
 }
 
 #[tokio::test]
 async fn so_does_a_revoked_token_whose_requests_differ() {
-    let site = Site::start(|it| it).await;
-    let revoked = quote(&site).header("authorization", "Bearer revoked");
-    revoked.clone().send().await.problem(401, "unauthorized");
-    for count in 2..=128 + 64 + 8 {
-        let _connection = revoked.clone().header("traceparent", count).start().await;
-        let has_registered =
-            |app: &NApp| app.totals().received_of(Some(MessageType::Register)) == count;
-        site.until("its register", has_registered).await;
+    guess_and_log_in(|request, count| request.header("traceparent", count)).await;
+}
+
+#[tokio::test]
+async fn many_valid_requests_from_one_source_all_wait_for_a_slow_policy() {
+    let (open, gate) = watch::channel(false);
+    let slow = move |applicant| {
+        let mut gate = gate.clone();
+        async move {
+            gate.wait_for(|is_open| *is_open).await.unwrap();
+            policy(applicant).await
+        }
+    };
+    let site = Site::start(|it| it.policy_with(slow)).await;
+    let users = (0..1300).map(|number| format!("user{}", number.min(1000)));
+    let requests = users.map(|user| quote(&site).user(&user).serve(&site.app));
+    let mut all = futures_util::stream::FuturesUnordered::from_iter(requests).collect::<Vec<_>>();
+    assert!(futures_util::poll!(&mut all).is_pending());
+    open.send_replace(true);
+    let responses = within("the responses", all).await;
+    assert_eq!(
+        Vec::from_iter(responses.iter().map(|it| it.status().as_u16())),
+        [200; 1300]
+    );
+    assert_eq!(site.app.info().links, 1001);
+}
+
+#[tokio::test]
+async fn each_request_of_a_user_has_the_value_and_the_revocation_of_its_own_credential() {
+    #[derive(Clone)]
+    struct Token(String);
+    let (revoke, revoked) = watch::channel("");
+    let policy = move |applicant: Applicant| {
+        let token = applicant.headers.get("token").unwrap().to_owned();
+        std::future::ready(match token == *revoked.borrow() {
+            true => Admission::logged_out(),
+            false => Admission::admit().principal("ann").value(Token(token)),
+        })
+    };
+    let (started, mut starts) = mpsc::unbounded_channel();
+    let token = move |ctx: nacp::AbilityContext, (): ()| {
+        let (go, goes) = tokio::sync::oneshot::channel();
+        started.send(go).unwrap();
+        async move {
+            goes.await?;
+            Ok::<_, nacp::HandlerError>(ctx.extension::<Token>().map(|it| it.0))
+        }
+    };
+    let site = Site::start(|it| it.policy_with(policy).ability("token", token)).await;
+    let (mut open, mut waiting) = (Vec::new(), Vec::new());
+    for token in ["old", "new", "newest"] {
+        open.push(site.post("token", "").header("token", token).start().await);
+        waiting.push(within("the start", starts.recv()).await.unwrap());
     }
-    quote(&site).send().await.json(200);
+    assert_eq!(site.app.info().links, 1);
+    revoke.send_replace("new");
+    assert_eq!(site.app.revise_policy().await.len(), 1);
+    Response::read(open.remove(1))
+        .await
+        .problem(500, "peer-gone");
+    waiting.remove(1);
+    for ((connection, go), token) in open.into_iter().zip(waiting).zip(["old", "newest"]) {
+        go.send(()).unwrap();
+        assert_eq!(Response::read(connection).await.json(200), token);
+    }
 }
 
 #[tokio::test]
@@ -134,6 +200,16 @@ async fn a_job_does_not_exist_for_another_user() {
     }
     let (page, _) = site.page("bob").await;
     assert_eq!(page.jobs("shop").await.unwrap(), []);
+    let list = async |user| {
+        site.request("GET", "/api/NApp.jobs")
+            .user(user)
+            .send()
+            .await
+    };
+    assert_eq!(list("bob").await.json(200), json!({ "jobs": [] }));
+    let own = json!({ "location": "Shop.place?key=a", "name": "Shop.place", "key": "a", "state": "runs" });
+    assert_eq!(list("ann").await.json(200), json!({ "jobs": [own] }));
+    list("nobody").await.problem(403, "forbidden");
     submit(2).user("bob").send().await.json(202);
     site.store.release();
     for (user, id) in [("ann", 1), ("bob", 2)] {
@@ -141,6 +217,29 @@ async fn a_job_does_not_exist_for_another_user() {
         assert_eq!(repeat.json(200), receipt(user, id));
         assert_eq!(of(user, "GET").send().await.json(200), receipt(user, id));
     }
+}
+
+#[tokio::test]
+async fn an_idle_link_gives_way_and_an_app_that_takes_its_id_locks_nobody_out() {
+    let caller =
+        async |ctx: nacp::AbilityContext, (): ()| Ok::<_, nacp::HandlerError>(ctx.caller().clone());
+    let site = Site::start(|it| it.ability("caller", caller).config(|it| it.max_peers(2))).await;
+    let id_of = async |user| site.post("caller", "").user(user).send().await.json(200);
+    let first = id_of("ann").await;
+    let slow = site.post("Shop.quote", order(Order::new(1).slow()));
+    let busy = slow.user("bob").start().await;
+    site.store.wait_started(1).await;
+    id_of("cat").await;
+    let eve = NApp::builder(first.as_str().unwrap())
+        .start()
+        .await
+        .unwrap();
+    let headers = nacp::connection::RequestHeaders::new().with("Authorization", "Bearer of eve");
+    let connect = eve.connect(format!("shop@ws://{}/nacp", site.address));
+    connect.http_headers(headers.unwrap()).await.unwrap();
+    site.store.release();
+    Response::read(busy).await.json(200);
+    assert_ne!(id_of("ann").await, first);
 }
 
 #[tokio::test]
@@ -164,7 +263,7 @@ async fn rights_apply_to_each_method_and_to_a_waiting_request() {
     site.app.revise_rights();
     Response::read(waiting).await.problem(403, "forbidden");
     let by_key = |method| site.request(method, "/api/Shop.place?key=a");
-    let unkeyed = place().without("idempotency-key");
+    let unkeyed = place().without("idempotency-key").without("prefer");
     let denials = || site.app.totals().count_of(nacp_link::Reason::Forbidden);
     let before = denials();
     for request in [
@@ -181,7 +280,7 @@ async fn rights_apply_to_each_method_and_to_a_waiting_request() {
 
 #[tokio::test]
 async fn only_a_keyed_request_that_is_cut_off_asks_for_a_retry() {
-    let (logins, valid) = tokio::sync::watch::channel(true);
+    let (logins, valid) = watch::channel(true);
     let expiring = move |applicant| {
         let is_valid = *valid.borrow();
         async move {
@@ -216,11 +315,13 @@ async fn a_request_is_no_member_and_leaves_nothing_behind() {
     let submit = site.submit("Shop.place", "a", order(Order::new(2)));
     submit.send().await.json(202);
 
-    let is_empty = |app: &NApp| {
-        let info = app.info();
-        (info.links, info.peers, info.memory) == (0, 0, 0)
-    };
-    site.until("the links' end", is_empty).await;
+    site.until_released().await;
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(10)).await;
+    tokio::time::resume();
+    let is_empty =
+        |app: &NApp| (app.info().links, app.info().peers, app.info().memory) == (0, 0, 0);
+    site.until("the idle link's end", is_empty).await;
     site.app.terminate().await;
     assert_eq!(within("the watch's end", changes.next()).await, None);
     assert_eq!(logs::count_logged(""), 0);

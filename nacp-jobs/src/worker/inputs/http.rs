@@ -7,14 +7,20 @@ use crate::failure::{self, Failure};
 use crate::http::Reply;
 use crate::ids::JobKey;
 use crate::io::Io;
+use crate::stream::Streaming;
 use crate::worker::Worker;
 use crate::worker::state::State;
 
 impl Worker {
-    /// Returns whether a job's handler has streams, or `None` if there is none.
-    pub(crate) fn has_streams(&self, name: &str) -> Option<bool> {
-        let streaming = self.slots.streaming_of(name).ok()?;
-        Some(streaming.is_some())
+    /// Returns the streams of a job's handler, or `None` if there is none.
+    pub(crate) fn streaming_of(&self, name: &str) -> Option<Option<Streaming>> {
+        self.slots.streaming_of(name).ok()
+    }
+
+    /// Returns whether a submission of this key would create a job.
+    pub(crate) fn would_start(&self, io: &Io, app: &AppId, key: &JobKey) -> bool {
+        let is_known = self.jobs.find(key).is_some() || self.outcomes.answer(key).is_some();
+        !is_known && self.may(io, app, JobAction::Start, key)
     }
 
     /// Returns a job's state, its result or its failure. Fails if `app` finds no such job.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use nacp_jobs::http::{Problem, Reply, Verb};
 use nacp_proto::Text;
 
-use super::Wish;
+use super::{DOWNLOAD, Wish};
 
 type JobName = (u64, Text);
 
@@ -21,6 +21,7 @@ struct Request {
     /// How often a handler has done its work, if it has no key.
     runs: u32,
     is_told_to_retry: bool,
+    items: u64,
 }
 
 #[derive(Default)]
@@ -54,6 +55,7 @@ impl Oracle {
             wish,
             runs: 0,
             is_told_to_retry: false,
+            items: 0,
         });
         self.requests.len() - 1
     }
@@ -68,6 +70,7 @@ impl Oracle {
             wish,
             runs,
             is_told_to_retry,
+            ..
         } = &mut self.requests[request];
         assert_eq!(
             (user, argument),
@@ -93,6 +96,14 @@ impl Oracle {
             is_known || job.was_shed,
             "15.3 a job runs with another argument"
         );
+    }
+
+    /// Checks an item of a download, which is its own number.
+    pub(super) fn receive(&mut self, request: usize, item: u64) {
+        let items = &mut self.requests[request].items;
+        assert_eq!(item, *items, "21.5.3 an item is lost or repeated");
+        *items += 1;
+        *self.counts.0.entry((200, "item".into())).or_default() += 1;
     }
 
     /// Notes a new process, which resumes the jobs that have no committed outcome.
@@ -151,10 +162,16 @@ impl Oracle {
             wish,
             runs,
             is_told_to_retry,
+            items,
         } = &mut self.requests[request];
-        let is_post = matches!(wish.verb, Verb::Post { .. });
+        let is_post = wish.head.verb == Verb::Post;
         if let Ok(Reply::Result(result)) = &response {
-            let (user, argument, _): (u64, u64, u64) = result.decode().unwrap();
+            let (user, argument, _, parts): (u64, u64, u64, u64) = result.decode().unwrap();
+            let expected = if wish.head.name == DOWNLOAD { parts } else { 0 };
+            assert_eq!(
+                *items, expected,
+                "21.5.4 a download succeeds without all its items"
+            );
             assert_eq!(
                 user, wish.user,
                 "20.2.4 a request gets another user's result"
@@ -191,7 +208,7 @@ impl Oracle {
                 );
             }
             (500, "quarantined") => self.check_quarantined(request),
-            (202 | 429 | 503, _) | (409, "key-in-use" | "finished" | "overloaded") => {}
+            (202 | 429 | 503, _) | (409, "finished" | "overloaded") | (422, "key-in-use") => {}
             _ => panic!("21.4 a request with a key has an unexpected response: {response:?}"),
         }
     }
@@ -206,14 +223,15 @@ impl Oracle {
 impl Counts {
     pub(super) fn check(&self) {
         for (status, reason) in [
+            (200, "item"),
             (200, "result"),
             (202, "accepted"),
             (202, "unfinished"),
             (404, "not-found"),
             (409, "aborted"),
             (409, "finished"),
-            (409, "key-in-use"),
             (409, "overloaded"),
+            (422, "key-in-use"),
             (500, "peer-gone"),
             (500, "processor-failed"),
             (503, "overloaded"),

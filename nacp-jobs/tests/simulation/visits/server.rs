@@ -1,22 +1,25 @@
 //! One endpoint with its disk, its handlers and the visitors that are connected to it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use nacp_jobs::http::{Errand, Plan, Problem, Reply, Verb, Visitor};
-use nacp_jobs::{Change, Effect, Endpoint, Failure, Interrupted, RunId};
+use nacp_jobs::http::{Errand, Plan, Problem, Reply, Signature, Update, Verb};
+use nacp_jobs::{Change, Effect, Endpoint, Failure, Interrupted, RunId, Streaming};
 use nacp_link::{
-    Admittance, Answer, Config, Event, Node, Origin, PeerId, RunningId, Source, Terms, Token,
-    Transmit, UserId, Verdict, Wish as Right,
+    Admittance, Answer, Config, Event, Node, RunningId, Token, Transmit, UserId, Wish as Right,
 };
-use nacp_proto::{Accepted, Account, AppId, Headers, Inbound, Message, Payload, Text};
+use nacp_proto::{AppId, Headers, Message, MessageId, Payload, Text};
 
+use super::link::{Link, inbound};
 use super::oracle::{Counts, Oracle};
-use super::{CALL, JOB, Wish};
+use super::{CALL, DOWNLOAD, JOB, Wish};
 use crate::rng::Rng;
 
 /// The header with the number of a request.
 const NUMBER: &str = "number";
+
+/// What a link is charged for itself (specification, 6.2).
+const LINK_COST: u64 = 8 << 10;
 
 pub(super) struct Server {
     rng: Rng,
@@ -28,6 +31,8 @@ pub(super) struct Server {
     /// The requests with a lower number came to an earlier process.
     first_request: usize,
     next_request: usize,
+    /// Those that have ended stay, so that a client's index is stable.
+    links: Vec<Link>,
     clients: Vec<Client>,
     handlers: Vec<Handler>,
     tokens: u64,
@@ -36,24 +41,23 @@ pub(super) struct Server {
 
 struct Client {
     request: usize,
-    peer: PeerId,
-    visitor: Visitor,
+    link: usize,
     stage: Stage,
-    inbox: VecDeque<Message>,
-    accepted: Accepted,
-    is_closed: bool,
 }
 
 enum Stage {
-    Registering,
+    /// With whether it has waited as long as it prefers.
+    Admitted(bool),
     /// Its body has yet to arrive.
-    Admitted(Errand),
-    Waiting,
+    Planned(Errand),
+    /// With when it stops waiting.
+    Sent(MessageId, Option<Instant>),
 }
 
 struct Handler {
     task: Task,
     answer: Answer,
+    parts_sent: u64,
     parts_left: u64,
     /// The part that has yet to be consumed.
     part: Option<Token>,
@@ -73,6 +77,8 @@ fn boot(rng: &mut Rng, now: Instant, at: Duration, disk: &BTreeMap<Vec<u8>, Vec<
     let node = Node::new(config, now, at.as_millis() as f64, rng.bytes()).unwrap();
     let mut endpoint = Endpoint::new(node, nacp_jobs::Config::default(), now, at);
     endpoint.add_handler(now, JOB.into(), Some(2));
+    let download = endpoint.add_handler(now, DOWNLOAD.into(), None);
+    endpoint.set_streaming(download, Streaming::Output);
     endpoint.restore(now, disk.clone().into_iter().collect());
     endpoint
 }
@@ -90,6 +96,7 @@ impl Server {
             write: None,
             first_request: 0,
             next_request: 0,
+            links: Vec::new(),
             clients: Vec::new(),
             handlers: Vec::new(),
             tokens: 0,
@@ -117,9 +124,10 @@ impl Server {
             self.oracle.commit_without_start();
         }
         for client in std::mem::take(&mut self.clients) {
-            let lost = Err(client.visitor.lost());
-            self.oracle.end(client.request, lost, false);
+            self.oracle
+                .end(client.request, Err(self.lost(&client)), false);
         }
+        self.links.clear();
         self.handlers.clear();
         self.oracle.restart();
         self.first_request = self.next_request;
@@ -146,46 +154,78 @@ impl Server {
         }
     }
 
+    fn lost(&self, client: &Client) -> Problem {
+        Problem::lost(match &client.stage {
+            Stage::Sent(id, _) => self.links[client.link].visitor.is_repeatable(id),
+            Stage::Admitted(_) | Stage::Planned(_) => true,
+        })
+    }
+
     pub(super) fn arrive(&mut self, wish: Wish) {
-        let (now, node) = (self.now(), self.endpoint.node_mut());
-        let peer = node.handle_connected(now, Origin::Accepted(Source::Unknown));
-        node.users_mut().set_visitor(peer);
-        let random = u128::from_be_bytes(self.rng.bytes()[..16].try_into().unwrap());
+        let (now, node, user) = (self.now(), self.endpoint.node_mut(), wish.user);
         let request = self.oracle.begin(wish);
         self.next_request = request + 1;
-        self.clients.push(Client {
-            request,
-            peer,
-            visitor: Visitor::new(node.app_id().clone(), random, 1 << 20).unwrap(),
-            stage: Stage::Registering,
-            inbox: VecDeque::new(),
-            accepted: Accepted::default(),
-            is_closed: false,
-        });
+        let mut known = self.links.iter();
+        let known = known.rposition(|it| it.user == user && node.visits().begin(it.peer));
+        let random = u128::from_be_bytes(self.rng.bytes()[..16].try_into().unwrap());
+        let opened = || {
+            let link = Link::open(node, now, user, random)?;
+            node.visits().begin(link.peer);
+            self.links.push(link);
+            Some(self.links.len() - 1)
+        };
+        match known.or_else(opened) {
+            Some(link) => self.clients.push(Client {
+                request,
+                link,
+                stage: Stage::Admitted(false),
+            }),
+            None => self.oracle.end(request, Err(Problem::lost(true)), false),
+        }
     }
 
     pub(super) fn leave(&mut self, choice: usize) {
         if let Some(index) = choice.checked_rem(self.clients.len()) {
             let (now, client) = (self.now(), self.clients.remove(index));
-            let node = self.endpoint.node_mut();
-            node.handle_disconnected(now, client.peer, None);
+            let (node, link) = (self.endpoint.node_mut(), &mut self.links[client.link]);
+            if let Stage::Sent(id, _) = &client.stage {
+                link.visitor.leave(id);
+                link.write(node, now);
+            }
+            node.visits().end(link.peer);
         }
     }
 
-    /// Lets a client read what has arrived, send its body, and write. It leaves once it has a response.
+    fn choose_link(&self, choice: usize) -> Option<usize> {
+        let open = (0..self.links.len()).filter(|it| !self.links[*it].has_ended());
+        let open = Vec::from_iter(open);
+        Some(open[choice.checked_rem(open.len())?])
+    }
+
+    pub(super) fn advance_link(&mut self, choice: usize) {
+        if let Some(index) = self.choose_link(choice) {
+            let now = self.now();
+            self.links[index].read(self.endpoint.node_mut(), now);
+        }
+    }
+
+    /// Ends a link, as when it is idle, or evicted with its requests.
+    pub(super) fn close_link(&mut self, choice: usize) {
+        if let Some(index) = self.choose_link(choice) {
+            let (now, link) = (self.now(), &mut self.links[index]);
+            link.is_closed = true;
+            (self.endpoint.node_mut()).handle_disconnected(now, link.peer, None);
+        }
+    }
+
+    /// Lets a client take its next step. It leaves once it has a response.
     pub(super) fn advance_client(&mut self, choice: usize) {
         let Some(index) = choice.checked_rem(self.clients.len()) else {
             return;
         };
         let (now, request) = (self.now(), self.clients[index].request);
         let response = self.next_response(index);
-        let client = &mut self.clients[index];
-        while let Some(message) = client.visitor.poll_transmit() {
-            let bytes = message.encode().to_bytes();
-            let decoded = Message::decode(&bytes).unwrap();
-            let node = self.endpoint.node_mut();
-            node.handle_message(now, client.peer, Inbound { bytes, decoded });
-        }
+        self.links[self.clients[index].link].write(self.endpoint.node_mut(), now);
         if let Some(response) = response {
             let is_promised = self.oracle.is_promised(request);
             self.oracle.end(request, response, is_promised);
@@ -195,38 +235,50 @@ impl Server {
     }
 
     fn next_response(&mut self, index: usize) -> Option<Result<Reply, Problem>> {
-        let (now, client) = (self.now(), &mut self.clients[index]);
-        let wish = self.oracle.wish(client.request).clone();
-        let messages = client.inbox.drain(..);
-        let outcome = messages.filter_map(|it| client.visitor.handle(it)).last();
-        match (
-            std::mem::replace(&mut client.stage, Stage::Waiting),
-            outcome,
-        ) {
-            (Stage::Registering, Some(Ok(_))) if !client.is_closed => {
-                let (app, is_call) = (client.visitor.app(), wish.name == CALL);
-                match (self.endpoint).plan_visit(now, app, wish.name.into(), is_call, wish.verb) {
-                    Ok(Plan::Send(errand)) => client.stage = Stage::Admitted(errand),
+        let (now, lost) = (self.now(), Some(Err(self.lost(&self.clients[index]))));
+        let client = &mut self.clients[index];
+        let (link, node) = (&mut self.links[client.link], self.endpoint.node_mut());
+        let mut wish = self.oracle.wish(client.request).clone();
+        client.stage = match &client.stage {
+            Stage::Admitted(_) if !node.visits().is_visited(link.peer) => return lost,
+            Stage::Admitted(has_waited) => {
+                wish.head.wait.take_if(|_| *has_waited);
+                let call = (wish.head.name == CALL).then(Signature::default);
+                let signatures = (call, Signature::default());
+                match (self.endpoint).plan_visit(now, &link.app, &wish.head, signatures) {
+                    Ok(Plan::Send(errand)) => Stage::Planned(errand),
                     Ok(Plan::Reply(reply)) => return Some(Ok(reply)),
                     Ok(Plan::Failure(failure)) => return Some(failure.into_reply()),
                     Err(problem) => return Some(Err(problem)),
                 }
             }
-            (Stage::Waiting, Some(outcome)) => return Some(outcome),
-            (_, Some(Err(problem))) => return Some(Err(problem)),
-            _ if client.is_closed => return Some(Err(client.visitor.lost())),
-            (Stage::Admitted(errand), _) => {
+            Stage::Planned(errand) => {
                 let headers = Headers::from([(NUMBER.into(), client.request.to_string())]);
                 let argument = Payload::new(&wish.argument).unwrap();
-                let charge = Account::default().charge(0);
-                return client
-                    .visitor
-                    .request(errand, argument, charge, headers)
-                    .err()
-                    .map(Err);
+                let message = link.visitor.request(errand.clone(), argument, headers);
+                let message = message.unwrap();
+                if !(node.visits()).request(now, link.peer, inbound(&message), None) {
+                    return lost;
+                }
+                Stage::Sent(message.id, errand.wait.map(|wait| now + wait))
             }
-            (stage, _) => client.stage = stage,
-        }
+            Stage::Sent(id, deadline) => {
+                if deadline.is_some_and(|it| it <= now) {
+                    link.visitor.stop_waiting(id);
+                }
+                match link.visitor.poll(id) {
+                    Some(Update::End(response, _)) => return Some(response),
+                    Some(Update::Unfinished) => link.visitor.leave(id),
+                    Some(Update::Item(item)) => {
+                        self.oracle.receive(client.request, item.decode().unwrap());
+                        return None;
+                    }
+                    None if link.has_ended() => return lost,
+                    _ => return None,
+                }
+                Stage::Admitted(true)
+            }
+        };
         None
     }
 
@@ -242,7 +294,9 @@ impl Server {
                 self.tokens += 1;
                 handler.parts_left -= 1;
                 let token = *handler.part.insert(Token(self.tokens));
-                self.endpoint.send_part(now, run, Payload::null(), token);
+                let part = Payload::new(&handler.parts_sent).unwrap();
+                handler.parts_sent += 1;
+                self.endpoint.send_part(now, run, part, token);
             }
             _ => {
                 let Handler { task, answer, .. } = self.handlers.remove(index);
@@ -267,22 +321,20 @@ impl Server {
     fn transmit(&mut self) {
         let (now, node) = (self.now(), self.endpoint.node_mut());
         while let Some(transmit) = node.poll_transmit() {
-            let mut clients = self.clients.iter_mut();
+            let mut links = self.links.iter_mut().filter(|it| !it.is_closed);
             match transmit {
                 Transmit::Send {
                     peer,
                     lane,
                     encoded,
-                } if let Some(client) = clients.find(|it| it.peer == peer) => {
+                } if let Some(link) = links.find(|it| it.peer == peer) => {
                     let decoded = Message::decode(&encoded.to_bytes()).unwrap();
-                    client.inbox.extend(decoded.into_message());
-                    client.accepted.count(lane);
-                    node.handle_accepted(now, peer, client.accepted);
+                    (link.inbox).extend(decoded.into_message().map(|it| (lane, it)));
                 }
                 Transmit::Close { peer, .. }
-                    if let Some(client) = clients.find(|it| it.peer == peer) =>
+                    if let Some(link) = links.find(|it| it.peer == peer) =>
                 {
-                    client.is_closed = true;
+                    link.is_closed = true;
                     node.handle_disconnected(now, peer, None);
                 }
                 _ => {}
@@ -291,17 +343,11 @@ impl Server {
     }
 
     fn apply(&mut self, effect: Effect) {
-        let (now, node) = (self.now(), self.endpoint.node_mut());
+        let node = self.endpoint.node_mut();
         match effect {
             Effect::Write(changes) => self.write = Some(changes),
             Effect::Node(Event::Link(change)) => panic!("21.1.3 a visit is reported: {change:?}"),
-            Effect::Node(Event::Authorize(it)) => {
-                let client = self.clients.iter().find(|client| client.peer == it.peer);
-                let user = self.oracle.wish(client.unwrap().request).user;
-                let mut terms = Terms::default();
-                terms.principal = Some(Text::new(user.to_string()));
-                node.handle_admitted(now, it.id, Verdict::Admit, terms);
-            }
+            Effect::Node(Event::Authorize(_)) => panic!("21.1.2 the policy is asked twice"),
             Effect::Node(Event::Request(it)) => {
                 let user = node
                     .users()
@@ -356,15 +402,17 @@ impl Server {
         self.tokens += 1;
         let mut failure = Failure::new(format!("run {}", self.tokens));
         failure.is_shed = is_shed;
+        let parts_left = self.rng.pick(&[0, 0, 1, 3]) * u64::from(!is_shed);
         let answer = match self.rng.index(3) {
             _ if is_shed => failure.rejected(),
             0 => failure.failed(),
-            _ => Answer::ok(Payload::new(&(user, argument, self.tokens)).unwrap()),
+            _ => Answer::ok(Payload::new(&(user, argument, self.tokens, parts_left)).unwrap()),
         };
         self.handlers.push(Handler {
             task,
             answer,
-            parts_left: self.rng.pick(&[0, 0, 1, 3]) * u64::from(!is_shed),
+            parts_sent: 0,
+            parts_left,
             part: None,
         });
     }
@@ -372,6 +420,8 @@ impl Server {
     /// Lets everything finish, without the passage of time that would end a wait for a reader.
     fn settle(&mut self) {
         for round in 0..1000 {
+            self.apply_effects();
+            self.advance_link(round);
             self.apply_effects();
             self.advance_client(round);
             self.apply_effects();
@@ -387,12 +437,8 @@ impl Server {
         let jobs = self.endpoint.jobs(self.now());
         for job in jobs.into_iter().filter(|it| it.quarantined.is_some()) {
             let user = job.user.unwrap();
-            self.arrive(Wish {
-                user: user.strip_prefix("user:").unwrap().parse().unwrap(),
-                name: JOB,
-                verb: Verb::Delete(job.key.map(Text::new)),
-                argument: 0,
-            });
+            let user = user.strip_prefix("user:").unwrap().parse().unwrap();
+            self.arrive(Wish::of(user, JOB, Verb::Delete, job.key.map(Text::new)));
             self.oracle.check_quarantined(self.next_request - 1);
             self.settle();
         }
@@ -411,9 +457,20 @@ impl Server {
         assert!(jobs.is_empty(), "21.2.5 a job waits for a reader: {jobs:?}");
         let info = self.endpoint.node().info();
         assert_eq!(
-            (info.links, info.peers, info.memory),
-            (0, 0, 0),
+            (info.running, info.memory),
+            (0, info.links as u64 * LINK_COST),
             "21.1.3 a visit leaves something behind"
+        );
+        while self.choose_link(0).is_some() {
+            self.close_link(0);
+            self.apply_effects();
+            self.advance_link(0);
+        }
+        let info = self.endpoint.node().info();
+        assert_eq!(
+            (info.links, info.peers),
+            (0, 0),
+            "21.1.3 a link outlasts its end"
         );
         self.oracle.finish(counts);
     }

@@ -126,7 +126,6 @@ impl Node {
             return;
         };
         known.acknowledge_applicant(&mut self.out);
-        let is_visit = known.is_visitor();
         let Some(applicant) = known.applicant_mut() else {
             return;
         };
@@ -138,7 +137,6 @@ impl Node {
             app: applicant.app.clone(),
             info: applicant.register.info.clone(),
             auth: applicant.register.auth.take(),
-            is_visit,
         };
         self.out.tell(Event::Authorize(Box::new(authorize)));
     }
@@ -176,7 +174,6 @@ impl Node {
             app,
             info,
             auth: None,
-            is_visit: false,
         };
         self.out.tell(Event::Authorize(Box::new(authorize)));
     }

@@ -38,6 +38,14 @@ impl Admitted {
         }
     }
 
+    pub(crate) fn set_value(&mut self, key: LinkKey, value: Option<PolicyValue>) {
+        if (value.is_some() || self.0.contains_key(key))
+            && let Some(entry) = self.entry(key)
+        {
+            entry.value = value;
+        }
+    }
+
     pub(crate) fn remove(&mut self, key: LinkKey) {
         self.0.remove(key);
     }

@@ -11,7 +11,7 @@ use crate::{Admittance, Cause, PeerId, Role, Terms, Undelivered, User, UserId, V
 
 impl Node {
     /// Adds the user to an admission, or turns it into a refusal if the app cannot be that user.
-    pub(super) fn identify_user(
+    pub(crate) fn identify_user(
         &mut self,
         app: &AppId,
         verdict: Verdict,
@@ -60,7 +60,7 @@ impl Node {
     }
 
     /// Returns the terms of a connection that no policy judges.
-    pub(super) fn terms_of_unasked(&self, peer: PeerId, app: &AppId) -> Terms {
+    pub(crate) fn terms_of_unasked(&self, peer: PeerId, app: &AppId) -> Terms {
         let peer = self.peers.get(peer);
         let (is_local, is_dialled) = (
             peer.is_some_and(|peer| peer.is_local()),
