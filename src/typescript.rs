@@ -58,6 +58,10 @@ pub mod generated {
     pub use nacp_typescript::{Kind, Method, Service, Shape};
 
     pub use super::{Probe, WithoutSchema};
+
+    pub fn is_bytes<T: 'static>() -> bool {
+        std::any::TypeId::of::<T>() == std::any::TypeId::of::<bytes::Bytes>()
+    }
 }
 
 /// Finds out whether `T` has a schema, which a service does not require of every type. The inherent method `shape` exists only if it

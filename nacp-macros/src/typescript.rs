@@ -21,8 +21,9 @@ pub(crate) fn generate(service: &Service, client: &Ident) -> TokenStream {
         impl #nacp::typescript::Services for #client {
             fn services() -> ::std::vec::Vec<#nacp::typescript::generated::Service> {
                 use #nacp::typescript::generated::{self as __typescript, WithoutSchema as __WithoutSchema};
-                // The import is otherwise unused if every type has a schema.
-                let _ = <__typescript::Probe<()> as __WithoutSchema>::shape;
+                use #nacp::service::WithoutStatus as __WithoutStatus;
+                // The imports are otherwise unused if every type has a schema, or every error its statuses.
+                let _ = (<__typescript::Probe<()> as __WithoutSchema>::shape, <() as __WithoutStatus>::__NACP_STATUSES);
                 let __service = __typescript::Service::new(#name).docs(#docs);
                 #(#methods)*
                 ::std::vec![__service]
@@ -36,10 +37,8 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     let (name, wire_name) = (method.item.sig.ident.unraw().to_string(), &method.wire_name);
     let (ok, error) = method.result_types(nacp);
     let result = shape(&ok, &ok);
-    let error = shape(
-        &quote!(<#error as #nacp::service::ServiceError>::Value),
-        &error,
-    );
+    let own_error = quote!(<#error as #nacp::service::ServiceError>::Value);
+    let error = shape(&own_error, &error);
     let item = |item| shape(item, item);
     let kind = match method.kind() {
         Kind::Call => quote!(Call { result: #result }),
@@ -64,6 +63,12 @@ fn method(service: &Service, method: &Method) -> TokenStream {
             quote!(Watch { value: #value })
         }
     };
+    let raw_bytes = match method.kind() {
+        Kind::Upload { input: item } | Kind::Download { output: item } => {
+            Some(quote!(.raw_bytes(__typescript::is_bytes::<#item>())))
+        }
+        Kind::Call | Kind::Job { .. } | Kind::Duplex { .. } | Kind::Watch { .. } => None,
+    };
     let arguments = method.with_role(Role::Value).next().map(|_| {
         let definition = service.arguments(method, Side::Server);
         quote!(.arguments({ #definition __typescript::Shape::inline::<__Arguments>() }))
@@ -80,7 +85,8 @@ fn method(service: &Service, method: &Method) -> TokenStream {
     quote! {
         #conditions #allowed #allow
         let __service = __service.method(
-            __typescript::Method::new(#name, #wire_name, __typescript::Kind::#kind).error(#error).docs(#docs) #arguments #deprecated #idempotent
+            __typescript::Method::new(#name, #wire_name, __typescript::Kind::#kind).error(#error).docs(#docs)
+                .statuses(<#own_error>::__NACP_STATUSES) #raw_bytes #arguments #deprecated #idempotent
         );
     }
 }

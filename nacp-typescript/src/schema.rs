@@ -15,6 +15,9 @@ const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
 /// An array of a fixed length is a tuple up to this one.
 const MAX_TUPLE: u64 = 8;
 
+/// The patterns that schemars gives the keys of a map if they are integers.
+pub(crate) const INTEGER_KEYS: [&str; 2] = [r"^\d+$", r"^-?\d+$"];
+
 /// Which way a value travels. serde's attributes can give a type another form in each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
@@ -45,7 +48,7 @@ pub(crate) fn docs(schema: &Value) -> Docs {
     Docs::new(&parts.join("\n\n"), schema["deprecated"] == true)
 }
 
-fn list(value: &Value) -> &[Value] {
+pub(crate) fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
@@ -243,9 +246,7 @@ impl Reader<'_> {
         if others.is_empty() {
             return None;
         }
-        let is_numeric = others
-            .iter()
-            .all(|(keys, _)| matches!(*keys, r"^\d+$" | r"^-?\d+$"));
+        let is_numeric = others.iter().all(|(keys, _)| INTEGER_KEYS.contains(keys));
         let values = others.into_iter().map(|(_, it)| self.read(it));
         if is_numeric && named.is_empty() {
             return Some(index("number", Type::union(values)));

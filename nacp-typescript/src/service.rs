@@ -45,9 +45,11 @@ pub struct Method {
     pub(crate) docs: String,
     pub(crate) is_deprecated: bool,
     pub(crate) is_idempotent: bool,
+    pub(crate) has_raw_bytes: bool,
     pub(crate) kind: Kind,
     pub(crate) arguments: Option<Shape>,
     pub(crate) error: Shape,
+    pub(crate) statuses: &'static [u16],
 }
 
 impl Method {
@@ -59,9 +61,11 @@ impl Method {
             docs: String::new(),
             is_deprecated: false,
             is_idempotent: false,
+            has_raw_bytes: false,
             kind,
             arguments: None,
             error: Shape::NEVER,
+            statuses: &[409],
         }
     }
 
@@ -74,6 +78,18 @@ impl Method {
     /// Sets the type of its own errors.
     pub fn error(mut self, shape: Shape) -> Self {
         self.error = shape;
+        self
+    }
+
+    /// Sets the HTTP statuses of its own errors. The default is 409 alone.
+    pub const fn statuses(mut self, statuses: &'static [u16]) -> Self {
+        self.statuses = statuses;
+        self
+    }
+
+    /// Sets whether the items of its stream are `bytes::Bytes`, which HTTP carries as a raw body. The default is `false`.
+    pub const fn raw_bytes(mut self, has_raw_bytes: bool) -> Self {
+        self.has_raw_bytes = has_raw_bytes;
         self
     }
 

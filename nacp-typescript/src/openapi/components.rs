@@ -3,28 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::generate::SchemaSettings;
-use schemars::transform::{ReplaceBoolSchemas, Transform as _};
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
+use super::walk::{each_schema, each_schema_of_path};
+use super::{bounds, claim, forms, unions, variants};
 use crate::schema::{Bytes, Direction, decode_name};
 use crate::service::{Shape, Source};
-use crate::text::claim_numbered;
 
-const SCHEMAS: &str = "#/components/schemas/";
-const PROBLEM: &str = "Problem";
+pub(super) const SCHEMAS: &str = "#/components/schemas/";
 
-/// The prefixes of references until the names are final.
+/// The prefixes of references until the names are final. Of two schemas that want one name, the later in the alphabet gets it.
 const INPUT: &str = "#/input/";
 const OUTPUT: &str = "#/output/";
+const PROTOCOL: &str = "#/protocol/";
 
 pub(super) struct Components {
     inputs: SchemaGenerator,
     outputs: SchemaGenerator,
-}
-
-pub(super) fn problem_reference() -> Value {
-    json!({ "$ref": format!("{SCHEMAS}{PROBLEM}") })
+    /// The schemas that are not of the services' types, by their references.
+    protocol: BTreeMap<String, Value>,
 }
 
 impl Components {
@@ -40,6 +38,7 @@ impl Components {
         Self {
             inputs: generator(SchemaSettings::draft2020_12().for_deserialize(), INPUT),
             outputs: generator(SchemaSettings::draft2020_12().for_serialize(), OUTPUT),
+            protocol: BTreeMap::new(),
         }
     }
 
@@ -50,86 +49,113 @@ impl Components {
             Direction::ToClient => &mut self.outputs,
         };
         match &shape.0 {
-            Source::Schema(schema) => Some(without_booleans(schema(generator))),
-            Source::Bytes => Some(bytes()),
+            Source::Schema(schema) => Some(rewritten(schema(generator).to_value())),
+            Source::Bytes => Some(rewritten(bytes())),
             Source::Never => None,
             Source::Unknown { reason } => Some(json!({ "description": reason })),
         }
     }
 
-    /// Adds the schemas that a document needs, and gives the references their final names.
-    pub(super) fn finish(self, document: &mut Value, problem: Value) {
-        let mut used = BTreeMap::new();
-        let mut needed = references(document);
+    /// Names a schema of the protocol, and returns a reference to it. Equal schemas of one name are one component.
+    pub(super) fn define(&mut self, name: &str, schema: Value) -> Value {
+        let same = |(it, known): &(&String, &Value)| last_segment(it) == name && **known == schema;
+        let reference = match self.protocol.iter().find(same) {
+            Some((reference, _)) => reference.clone(),
+            None => format!("{PROTOCOL}{}/{name}", self.protocol.len()),
+        };
+        self.protocol.insert(reference.clone(), schema);
+        json!({ "$ref": reference })
+    }
+
+    /// Returns what a schema refers to, or else the schema itself.
+    pub(super) fn resolve(&self, schema: &Value) -> Value {
+        let (mut schema, mut seen) = (schema.clone(), BTreeSet::new());
+        while let Some(reference) = schema["$ref"].as_str()
+            && seen.insert(reference.to_owned())
+            && let Some(target) = self.definition(reference)
+        {
+            schema = target;
+        }
+        schema
+    }
+
+    /// Returns the schemas that the paths need, and gives the references their final names.
+    pub(super) fn finish(self, paths: &mut Map<String, Value>) -> Map<String, Value> {
+        let used = self.used_by(paths);
+        let names = names(&used);
+        let mut rename = |schema: &mut Schema| {
+            if let Some(name) = reference_of(schema).and_then(|it| names.get(&it)) {
+                schema.insert("$ref".into(), format!("{SCHEMAS}{name}").into());
+            }
+        };
+        for item in paths.values_mut() {
+            each_schema_of_path(item, &mut rename);
+        }
+        let mut schemas = Map::new();
+        for (reference, mut schema) in used {
+            each_schema(&mut schema, &mut rename);
+            schemas.insert(names[&reference].clone(), schema);
+        }
+        variants::name_all(&mut schemas);
+        unions::flatten_all(&mut schemas);
+        schemas
+    }
+
+    fn used_by(&self, paths: &mut Map<String, Value>) -> BTreeMap<String, Value> {
+        let (mut used, mut needed) = (BTreeMap::new(), Vec::new());
+        for item in paths.values_mut() {
+            each_schema_of_path(item, &mut |it| needed.extend(reference_of(it)));
+        }
         while let Some(reference) = needed.pop() {
             if !used.contains_key(&reference)
                 && let Some(schema) = self.definition(&reference)
             {
-                needed.extend(references(schema));
-                used.insert(
-                    reference,
-                    Schema::try_from(schema.clone()).map_or_else(|_| json!({}), without_booleans),
-                );
+                needed.extend(references(&schema));
+                used.insert(reference, schema);
             }
         }
-        let names = names(&used);
-        let mut schemas = Map::from_iter([(PROBLEM.to_owned(), problem)]);
-        schemas.extend(
-            used.into_iter()
-                .map(|(it, schema)| (names[&it].clone(), schema)),
-        );
-        document["components"] = json!({ "schemas": schemas });
-        visit(document, &mut |schema| {
-            bound_number(schema);
-            if let Some(name) = reference_of(schema).and_then(|it| names.get(it)) {
-                schema.insert("$ref".into(), format!("{SCHEMAS}{name}").into());
-            }
-        });
+        used
     }
 
-    fn definition(&self, reference: &str) -> Option<&Value> {
-        let (generator, name) = match reference.strip_prefix(INPUT) {
-            Some(name) => (&self.inputs, name),
-            None => (&self.outputs, reference.strip_prefix(OUTPUT)?),
+    fn definition(&self, reference: &str) -> Option<Value> {
+        let generator = match reference.strip_suffix(last_segment(reference))? {
+            INPUT => &self.inputs,
+            OUTPUT => &self.outputs,
+            _ => return self.protocol.get(reference).cloned(),
         };
-        generator.definitions().get(&decode_name(name))
+        let name = decode_name(last_segment(reference));
+        generator.definitions().get(&name).cloned().map(rewritten)
     }
 }
 
-/// Few generators read `true` as a schema.
-fn without_booleans(mut schema: Schema) -> Value {
-    let mut replace = ReplaceBoolSchemas::default();
-    replace.skip_additional_properties = true;
-    replace.transform(&mut schema);
-    schema.to_value()
+/// Returns a schema of schemars as the document states it.
+fn rewritten(mut value: Value) -> Value {
+    each_schema(&mut value, &mut bounds::restate);
+    if let Ok(schema) = (&mut value).try_into() {
+        forms::simplify(schema);
+    }
+    value
 }
 
 fn bytes() -> Value {
-    json!({ "type": "array", "items": { "type": "integer", "minimum": 0, "maximum": 255 } })
+    json!({ "type": "array", "items": { "type": "integer", "format": "uint8" } })
 }
 
 /// Returns the component's name for each reference.
 fn names(used: &BTreeMap<String, Value>) -> BTreeMap<String, String> {
     let differing = differing(used);
-    let mut taken = BTreeSet::from([PROBLEM.to_owned()]);
+    let mut taken = BTreeSet::new();
     let mut names = BTreeMap::<String, String>::new();
-    // Outputs come first, and keep the plain name.
     for reference in used.keys().rev() {
         let twin = names.get(&reference.replacen(INPUT, OUTPUT, 1));
         let name = match twin {
             Some(name) if !differing.contains(reference) => name.clone(),
             Some(name) => claim(&mut taken, &format!("{name}Input")),
-            None => claim(&mut taken, reference.rsplit('/').next().unwrap_or_default()),
+            None => claim(&mut taken, last_segment(reference)),
         };
         names.insert(reference.clone(), name);
     }
     names
-}
-
-/// Returns a free name with only the characters that OpenAPI allows.
-pub(super) fn claim(taken: &mut BTreeSet<String>, wanted: &str) -> String {
-    let plain = wanted.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-    claim_numbered(taken, &plain)
 }
 
 /// Returns the inputs that have another form as outputs, or that contain such a type.
@@ -151,40 +177,18 @@ fn differing(used: &BTreeMap<String, Value>) -> BTreeSet<String> {
     }
 }
 
-/// schemars gives a wide integer and an `f32` only a `format`, which validators ignore.
-fn bound_number(schema: &mut Map<String, Value>) {
-    let (minimum, maximum) = match schema.get("format").and_then(Value::as_str) {
-        Some("int32") => (json!(i32::MIN), json!(i32::MAX)),
-        Some("uint32") => (json!(0), json!(u32::MAX)),
-        Some("int64" | "int") => (json!(i64::MIN), json!(i64::MAX)),
-        Some("uint64" | "uint") => (json!(0), json!(u64::MAX)),
-        Some("float") => (json!(f64::from(f32::MIN)), json!(f64::from(f32::MAX))),
-        _ => return,
-    };
-    schema.entry("minimum").or_insert(minimum);
-    schema.entry("maximum").or_insert(maximum);
+fn last_segment(reference: &str) -> &str {
+    reference.rsplit('/').next().unwrap_or_default()
 }
 
-fn reference_of(schema: &Map<String, Value>) -> Option<&str> {
-    schema.get("$ref")?.as_str()
+fn reference_of(schema: &Schema) -> Option<String> {
+    schema.get("$ref")?.as_str().map(str::to_owned)
 }
 
-fn references(value: &Value) -> Vec<String> {
+fn references(schema: &Value) -> Vec<String> {
     let mut found = Vec::new();
-    visit(&mut value.clone(), &mut |it| {
-        found.extend(reference_of(it).map(str::to_owned));
+    each_schema(&mut schema.clone(), &mut |it| {
+        found.extend(reference_of(it))
     });
     found
-}
-
-/// Calls a function for each object in a value.
-fn visit(value: &mut Value, each: &mut impl FnMut(&mut Map<String, Value>)) {
-    match value {
-        Value::Object(object) => {
-            each(object);
-            object.values_mut().for_each(|it| visit(it, each));
-        }
-        Value::Array(items) => items.iter_mut().for_each(|it| visit(it, each)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
 }

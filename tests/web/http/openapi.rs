@@ -1,4 +1,4 @@
-//! The OpenAPI document. `.ci/release openapi` checks one against its server.
+//! The OpenAPI document. `.ci/openapi` checks it against servers and generators, and nacp-typescript tests its details.
 
 use nacp::jobs::TypedContext;
 use nacp::stream::Sender;
@@ -59,43 +59,52 @@ fn reference(name: &str) -> Value {
 }
 
 #[test]
-fn calls_and_jobs_have_their_operations_and_streams_have_none() {
+fn each_method_has_its_operations() {
     let document = document();
     let paths = &document["paths"];
     assert_eq!(
         keys(paths),
-        ["/Archive.scan", "/Archive.scan_status", "/Archive.sort"]
+        [
+            "/Archive.play",
+            "/Archive.scan",
+            "/Archive.scan_status",
+            "/Archive.sort",
+            "/NApp.jobs"
+        ]
     );
     let id = |path: &str, verb: &str| &paths[path][verb]["operationId"];
     assert_eq!(id("/Archive.scan_status", "post"), "Archive_scan_status");
     assert_eq!(id("/Archive.scan", "get"), "Archive_scan_status2");
     assert_eq!(keys(&paths["/Archive.sort"]), ["post"]);
+    assert_eq!(keys(&paths["/Archive.play"]), ["get"]);
     assert_eq!(keys(&paths["/Archive.scan"]), ["delete", "get", "post"]);
     assert_eq!(document["tags"][0]["description"], "Keeps films.");
     assert_eq!(
         paths["/Archive.sort"]["post"]["description"],
         "Sorts a shelf."
     );
-    let state = &paths["/Archive.scan"]["get"]["responses"]["202"]["content"];
-    let progress = &state["application/json"]["schema"]["properties"]["progress"];
-    assert_eq!(progress["maximum"], 255);
+    let state = &document["components"]["schemas"]["ArchiveScanPending"];
+    assert_eq!(state["properties"]["progress"]["maximum"], 255);
 }
 
 #[test]
 fn a_typed_error_is_the_value_of_its_problem() {
     let document = document();
     let conflict = &document["paths"]["/Archive.sort"]["post"]["responses"]["409"]["content"];
-    let value = &conflict["application/problem+json"]["schema"]["properties"]["value"];
+    let problem = &conflict["application/problem+json"]["schema"];
+    assert_eq!(*problem, reference("ArchiveSortProblem"));
+    let schemas = &document["components"]["schemas"];
+    let value = &schemas["ArchiveSortProblem"]["properties"]["value"];
     assert_eq!(*value, reference("Problem2"));
-    let error = &document["components"]["schemas"]["Problem2"];
-    assert_eq!(keys(&error["properties"]), ["free"]);
+    assert_eq!(keys(&schemas["Problem2"]["properties"]), ["free"]);
 }
 
 #[test]
 fn a_type_has_a_second_name_only_if_its_forms_differ() {
     let document = document();
     let schemas = &document["components"]["schemas"];
-    let names = "Bytes Film FilmInput Problem Problem2 Room Shelf ShelfInput";
+    let names = "AbortAccepted ArchiveScanOutcome ArchiveScanPending ArchiveSortProblem Bytes Film FilmInput Problem Problem2 Room Shelf \
+        ShelfInput UnfinishedJob UnfinishedJobs";
     assert_eq!(keys(schemas).join(" "), names);
     let input = &schemas["ShelfInput"]["properties"];
     assert_eq!(input["films"]["items"], reference("FilmInput"));

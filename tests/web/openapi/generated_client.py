@@ -17,14 +17,14 @@ problem = greeter_greet.sync(client=client, body=GreeterGreetBody(greeting="o" *
 assert (problem.status, problem.value.type_, problem.value.limit) == (409, "TooLong", 40), problem
 
 job = {"client": client, "body": GreeterCountBody(to=3), "idempotency_key": "generated"}
-assert greeter_count.sync(**job, prefer="respond-async").location == "/api/Greeter.count?key=generated"
+assert greeter_count.sync(**job, prefer="respond-async").location == "Greeter.count?key=generated"
 assert greeter_count.sync(**job) == 3
 assert greeter_count_status.sync(client=client, key="generated") == 3
 
 job = {"client": client, "body": GreeterCountBody(to=256), "idempotency_key": "invalid"}
-assert greeter_count.sync(**job, prefer="respond-async").location == "/api/Greeter.count?key=invalid"
-for problem in greeter_count.sync(**job), greeter_count_status.sync(client=client, key="invalid"):
-    assert (problem.status, problem.reason) == (422, "bad-argument"), problem
-assert greeter_count.sync(client=client, body=job["body"], prefer="respond-async").status == 422
+problem = greeter_count.sync(**job, prefer="respond-async")
+assert (problem.status, problem.reason) == (422, "bad-argument"), problem
+assert greeter_count_status.sync(client=client, key="invalid").status == 404
+assert greeter_count.sync(client=client, body=GreeterCountBody(to=3), prefer="respond-async").status == 400
 problem = greeter_count.sync(client=client, body=GreeterCountBody(to=3), idempotency_key="k" * 257, prefer="respond-async")
 assert (problem.status, problem.reason) == (400, "malformed"), problem
