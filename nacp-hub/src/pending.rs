@@ -23,7 +23,7 @@ pub(crate) enum AfterCommit {
     /// An existing job has joined a batch that may have lost its key.
     Rejoin(JobId, Text),
     Forget(Box<Vacancy>),
-    /// The number of an attempt, or its reservation.
+    /// The starts and reservations up to this mark are stored.
     Start(Mark),
     /// A start that counts against a rate, and when it was assigned.
     Paced(Box<Limiter>, u64),

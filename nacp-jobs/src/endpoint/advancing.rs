@@ -69,6 +69,7 @@ impl Endpoint {
         match timer {
             Timer::Retention => self.worker.expire(io),
             Timer::Uptime => self.worker.save_uptime(io),
+            // A hub sets it too, and flushes in the advance that follows.
             Timer::StoreLinger => self.worker.flush(io),
             Timer::StoreRetry => self.worker.handle_store_retry(),
             Timer::Positions(handler) => self.worker.handle_positions_due(handler),

@@ -27,7 +27,7 @@ const MAX_BATCH: usize = 24;
 /// reader's queue.
 const MAX_EVENTS: usize = 128;
 
-/// After a stream's reader has missed its deadline, others get only [`SHORT_WAIT`] for this long. Many may be stalled, and ACKs and
+/// After a queue's reader has missed its deadline, others get only [`SHORT_WAIT`] for this long. Many may be stalled, and ACKs and
 /// responses arrive on the same connection.
 const PENALTY: Duration = Duration::from_secs(1);
 
@@ -250,7 +250,7 @@ impl Reader {
         is_gathering
     }
 
-    /// Waits briefly for the streams that are filled faster than they are read.
+    /// Waits briefly for the queues of events, progress or parts that are filled faster than they are read.
     async fn wait_for_readers(&mut self, readers: &[Arc<Backpressure>]) {
         let now = now();
         let patience = if now < self.penalty_ends {

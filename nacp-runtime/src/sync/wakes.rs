@@ -11,7 +11,7 @@ use super::queue::{Backpressure, Pushed};
 #[derive(Default)]
 pub(crate) struct Wakes {
     pub(crate) list: Vec<Wake>,
-    /// Streams that are filled faster than they are read.
+    /// Queues of events, progress or parts that are filled faster than they are read.
     pub(crate) congested: Vec<Arc<Backpressure>>,
 }
 
