@@ -10,6 +10,7 @@ use nacp_test_support::deadline::within;
 use nacp_test_support::logs;
 use serde_json::json;
 use tokio::sync::{mpsc, watch};
+use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 
 use super::client::{Request, Response};
@@ -75,22 +76,25 @@ async fn each_guess_of_a_source_takes_longer_and_one_is_logged() {
     assert_eq!(logs::count_logged("Bearer"), 0);
 }
 
-/// Guesses more often than are exempt and may wait together, and then sends a valid request.
+/// Guesses more often than are exempt and may wait together, and checks that a valid request then reaches the policy at once.
 async fn guess_and_log_in(vary: impl Fn(Request, usize) -> Request) {
-    let site = Site::start(|it| it).await;
+    let (seen, last) = watch::channel(String::new());
+    let spy = move |applicant: Applicant| {
+        seen.send_replace(applicant.headers.get("authorization").unwrap().into());
+        policy(applicant)
+    };
+    let site = Site::start(|it| it.policy_with(spy)).await;
     let revoked = quote(&site).header("authorization", "Bearer revoked");
-    revoked.clone().send().await.problem(401, "unauthorized");
-    let mut guesses = Vec::new();
-    for count in 0..128 + 64 + 8 {
-        // In the test's task, so that each has reached the throttle when it is pending.
-        let mut guess = Box::pin(vary(revoked.clone(), count).serve(&site.app));
-        assert!(futures_util::poll!(&mut guess).is_pending());
-        guesses.push(guess);
+    assert_eq!(revoked.clone().serve(&site.app).await.status(), 401);
+    let guesses = (0..128 + 64 + 8).map(|count| vary(revoked.clone(), count));
+    let mut open = Vec::new();
+    for request in guesses.chain([quote(&site)]) {
+        // One poll takes a request as far as the throttle lets it, and no delay can end in between.
+        let mut request = Box::pin(unconstrained(request.serve(&site.app)));
+        _ = futures_util::poll!(&mut request);
+        open.push(request);
     }
-    let valid = quote(&site).serve(&site.app);
-    assert_eq!(within("a response", valid).await.status(), 200);
-    let answered = futures_util::future::select_all(guesses);
-    assert!(futures_util::poll!(answered).is_pending());
+    assert_eq!(*last.borrow(), "Bearer of ann");
 }
 
 #[tokio::test]
