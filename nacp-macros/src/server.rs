@@ -138,7 +138,7 @@ fn closure(service: &Service, method: &Method) -> TokenStream {
             use #nacp::service::WithoutStatus as __WithoutStatus;
             // The import is otherwise unused if the error has statuses.
             let _ = <() as __WithoutStatus>::__NACP_STATUSES;
-            __result #restore .map_err(|__error| <#error as #nacp::service::ServiceError>::with_status(__error, <#value>::__nacp_status))
+            __result #restore .map_err(|__error| <#error as #nacp::service::ServiceError>::with_status(__error, |__own| __own.__nacp_status()))
         }
     }
 }

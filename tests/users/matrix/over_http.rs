@@ -47,14 +47,22 @@ async fn visit(server: NApp, user: &str, line: &str, key: Option<&str>) -> (u16,
 
 pub(super) async fn interfere(server: &NApp, victim: &Victim) {
     let Victim { name, key, .. } = victim;
-    let by_key = match name.as_str() {
-        "wait" => 405,
-        "echo" | "level" => 400,
-        _ => 404,
+    let (get, delete) = match name.as_str() {
+        "wait" => (405, 405),
+        "echo" => (400, 400),
+        // It would be the other user's own watch, which has no such parameter.
+        "level" => (422, 405),
+        _ => (404, 404),
     };
     let built_ins = rows(victim).into_iter();
-    let mut requests = Vec::from_iter(built_ins.map(|it| (format!("POST /NApp.{}", it.0), 404)));
-    requests.extend(["GET", "DELETE"].map(|it| (format!("{it} /{name}?key={key}"), by_key)));
+    let refusal = |name| if name == "jobs" { 405 } else { 404 };
+    let mut requests =
+        Vec::from_iter(built_ins.map(|it| (format!("POST /NApp.{}", it.0), refusal(it.0))));
+    requests.push(("GET /NApp.jobs".into(), 200));
+    requests.extend(
+        [("GET", get), ("DELETE", delete)]
+            .map(|(it, status)| (format!("{it} /{name}?key={key}"), status)),
+    );
     for (line, expected) in requests {
         let (status, body) = visit(server.clone(), "cat", &line, None).await;
         assert_eq!(status, expected, "{line}: {body}");

@@ -119,8 +119,8 @@ fn every_shell_command_has_a_runner() {
             continue;
         }
         if page.ends_with("guide/http.md") {
+            // Its test runs every block.
             assert!(read("tests/web_session.rs").contains("docs/guide/http.md"));
-            assert_eq!(blocks(&text, &["sh"]).len(), 1, "only one block is run");
             continue;
         }
         if page.ends_with("systemd.md") {
