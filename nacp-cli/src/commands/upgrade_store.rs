@@ -21,7 +21,7 @@ copy if you may go back.";
 
 /// Convert a worker's job store of nacp 0.2.0
 #[derive(Debug, Clone, Args)]
-#[command(after_long_help = EXAMPLES)]
+#[command(hide = true, after_long_help = EXAMPLES)]
 pub(crate) struct UpgradeStoreArgs {
     /// The file that the worker passes to JobStore::open
     #[arg(value_name = "FILE")]

@@ -37,7 +37,7 @@ fn exactly_the_commands_that_do_not_dial_inherit_connection_options() {
     });
     assert_eq!(
         inheriting.collect::<Vec<_>>().join(", "),
-        "serve 9, gateway 14, hub 14, spool 14, proxy 13, explain 14, keys 14, completions 14, man 14, demo 14, decode 14"
+        "serve 9, gateway 14, hub 14, spool 14, proxy 13, explain 14, keys 14, completions 14, man 14, demo 14, decode 14, upgrade-store 14"
     );
 }
 
