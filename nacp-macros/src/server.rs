@@ -138,6 +138,8 @@ fn closure(service: &Service, method: &Method) -> TokenStream {
             use #nacp::service::WithoutStatus as __WithoutStatus;
             // The import is otherwise unused if the error has statuses.
             let _ = <() as __WithoutStatus>::__NACP_STATUSES;
+            // Only a use that names no associated type gets the trait's own message for a wrong error type.
+            let _ = <#error as #nacp::service::ServiceError>::into_handler_error;
             __result #restore .map_err(|__error| <#error as #nacp::service::ServiceError>::with_status(__error, |__own| __own.__nacp_status()))
         }
     }
