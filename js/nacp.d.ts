@@ -86,7 +86,7 @@ export type JobHandler = (argument: any, context: Context) => unknown | AsyncGen
 
 export interface JobOptions {
   description?: string;
-  /** How many of these jobs run at a time, including paused ones. Others wait in order. Unlimited by default; a hub then assigns up to 256. */
+  /** How many of these jobs run at a time, including paused ones. Others wait, each user's in order and the users in turn. Unlimited by default; a hub then assigns up to 256. */
   atMost?: number;
 }
 

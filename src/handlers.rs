@@ -89,7 +89,7 @@ macro_rules! handlers_of {
 
             /// Limits the concurrency of the most recently registered job; 0 counts as 1.
             ///
-            /// Further requests wait in FIFO order, and callers can [watch](crate::Job::watch)
+            /// Further requests wait, each user's in order and the users in turn. Callers can [watch](crate::Job::watch)
             /// their queue position. [`run_any`](crate::NApp::run_any) uses workers with a free
             /// slot. Abilities have no such limit.
             #[doc(alias = "concurrency")]
@@ -100,7 +100,7 @@ macro_rules! handlers_of {
             /// Limits the concurrency of all jobs together that were registered since the last such call; 0 counts as 1.
             ///
             /// [`at_most`](Self::at_most) still limits each. A hub sends a job only when a slot is free, and the names take turns.
-            /// Other callers count each name alone, and their jobs wait here in FIFO order. A job that
+            /// Other callers count each name alone, and their jobs wait here. A job that
             /// waits for other jobs keeps its slot.
             pub fn share_slots(self, slots: usize) -> Self {
                 self.with(|handlers| handlers.set_shared_slots(slots))

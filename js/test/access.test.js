@@ -39,6 +39,22 @@ async function hold(link, key) {
   return job;
 }
 
+test("15.6.7: users take turns at a job's slots, and each one's jobs keep their order", async (t) => {
+  const { app, as } = await bank(t, { admit: byPrincipal });
+  const [started, gate] = [[], Promise.withResolvers()];
+  app.job("work", (name) => (started.push(name), gate.promise), { atMost: 1 });
+  const [links, jobs] = [{ ann: await as("phone", "ann"), bob: await as("laptop", "bob") }, {}];
+  for (const name of ["ann1", "ann2", "ann3", "ann4", "ann5", "bob1", "bob2"]) {
+    jobs[name] = links[name.slice(0, 3)].run("work", name, { key: name });
+    await jobs[name].accepted();
+  }
+  assert.deepEqual((await links.bob.jobs()).map(({ place }) => place), [2, 4]);
+  await jobs.ann4.abort();
+  gate.resolve();
+  await Promise.all(Object.values(jobs).map((job) => outcome(job.response())));
+  assert.deepEqual(started, ["ann1", "ann2", "bob1", "ann3", "bob2", "ann5"]);
+});
+
 test("20.1.1: a handler sees the principal, the admitted app id, or no user", async (t) => {
   const policies = [[byPrincipal, "user:ann"], [() => true, "phone"], [() => ({ isStranger: true })], ["everybody"], [undefined]];
   for (const [admit, user = "nobody"] of policies) {

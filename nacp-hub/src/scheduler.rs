@@ -4,6 +4,7 @@ mod health;
 mod pace;
 mod queue;
 mod rates;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -234,10 +235,10 @@ impl Scheduler {
         &self,
         name: &Text,
         count: usize,
-        key_of: impl Fn(JobId) -> Option<Text>,
+        ticket_of: impl Fn(JobId) -> Option<Ticket>,
     ) -> Vec<JobId> {
         let entry = self.names.get(name).filter(|it| it.queue.is_unrestricted());
-        entry.map_or_else(Vec::new, |it| it.queue.upcoming(count, key_of))
+        entry.map_or_else(Vec::new, |it| it.queue.upcoming(count, &ticket_of))
     }
 
     pub(crate) fn is_unrestricted(&self, name: &Text) -> bool {
@@ -337,11 +338,11 @@ impl Scheduler {
     pub(crate) fn occupy(
         &mut self,
         (app, name): (&AppId, &Text),
-        key: &Option<Text>,
+        ticket: &Ticket,
         claim: Claim,
         now: u64,
     ) {
-        self.queue(name).start(key);
+        self.queue(name).start(ticket);
         let is_probe = self
             .names
             .get(name)
@@ -399,7 +400,7 @@ impl Scheduler {
         evidence: Evidence,
         now: u64,
     ) {
-        self.queue(name).finish(&ticket.key);
+        self.queue(name).finish(&ticket);
         self.deliver(app, &mut claim);
         self.end_isolation(app, &mut claim);
         self.change(app, |member| {

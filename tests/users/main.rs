@@ -11,6 +11,7 @@ mod matrix;
 mod ownership;
 mod rights;
 mod strangers;
+mod turns;
 mod workers;
 
 use std::future::ready;

@@ -327,7 +327,7 @@ export class Handlers {
     this.#unfinished += 1;
     if (run.kind === "event") this.#listing.add(run, { id, name, slots });
     try {
-      const queued = slots.acquire(run);
+      const queued = slots.acquire(run, () => turnsOf(run.link));
       if (queued) {
         run.isReturnable = request.target !== "NApp.attempt";
         // Giving way here would let a later job start first.
@@ -390,6 +390,14 @@ function parseKeyed({ id, target, payload }) {
   if (target !== "NApp.resubmit") return { name: target, mode: "unmarked", submission: `0:${id}`, argument: payload };
   const mark = Array.isArray(payload) && payload.length === 2 ? parsePayload(target, payload[0]) : undefined;
   return mark && { name: mark.name, mode: mark.mode, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
+}
+
+/**
+ * Returns whose turns a link's jobs take.
+ * @param {Parameters<typeof payerOf>[0]} link
+ */
+function turnsOf(link) {
+  return link.user.role === "verified" ? payerOf(link).share : scopeOf(link.user);
 }
 
 /** Returns whose limits a link's keyed jobs count against. An owner has any number of links, and one credential may cover a prefix. */

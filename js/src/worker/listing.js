@@ -44,11 +44,10 @@ export class Listing {
 
   /** @param {Link} link */
   list(link) {
-    /** @type {Map<string, number>} */
-    const queued = new Map();
-    return [...this.#jobs].flatMap(([run, { id, name, slots, startedAt }]) => {
-      const place = slots.isWaiting(run) ? (queued.get(name) ?? 0) + 1 : undefined;
-      if (place) queued.set(name, place);
+    const queues = new Set([...this.#jobs.values()].map(({ slots }) => slots));
+    const places = new Map([...queues].flatMap((slots) => [...slots.places()]));
+    return [...this.#jobs].flatMap(([run, { id, name, startedAt }]) => {
+      const place = places.get(run);
       if (!allows(link, run)) return [];
       const state = run.isPaused ? "paused" : place ? "waits" : "runs";
       const progress = run.latest?.size <= MAX_PROGRESS_BYTES ? run.latest.value : undefined;

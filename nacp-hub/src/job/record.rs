@@ -7,6 +7,7 @@ use nacp_jobs::ids::{JobId, JobKey};
 use nacp_jobs::owner::access::{self, Subject};
 use nacp_jobs::owner::digest::Digest;
 use nacp_jobs::owner::record::{SubmissionId, is_default};
+use nacp_jobs::owner::scope;
 use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage};
 use nacp_link::Answer;
 use nacp_proto::{AppId, MessageId, Payload, Text};
@@ -272,6 +273,7 @@ impl Record {
             id,
             priority: self.priority(),
             key: self.concurrency_key(),
+            user: self.scope.as_ref().map(scope::share),
         }
     }
 

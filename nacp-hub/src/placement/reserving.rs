@@ -36,10 +36,10 @@ impl Placement {
             .into_iter()
             .filter_map(|app| self.candidate(app))
             .collect();
-        let key_of = |id| ledger.job(id)?.record.concurrency_key();
+        let ticket_of = |id| Some(ledger.job(id)?.record.ticket(id));
         let upcoming = self
             .scheduler
-            .upcoming(name, workers.len() * PER_WORKER, key_of);
+            .upcoming(name, workers.len() * PER_WORKER, ticket_of);
         (upcoming, workers)
     }
 

@@ -13,7 +13,7 @@ use crate::job::record::Record;
 use crate::job::reservation::Candidate;
 use crate::ledger::Ledger;
 use crate::pending::AfterCommit;
-use crate::scheduler::{Claim, Evidence, MAX_WAIT};
+use crate::scheduler::{Claim, Evidence, MAX_WAIT, Ticket};
 
 impl Placement {
     /// Returns the next job to start, its worker, and whether that ends the name's turn at a shared slot.
@@ -49,15 +49,15 @@ impl Placement {
         let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
         let claim = claim(record, ledger.config().max_losses, in_transit);
         let key = ledger.store().meta.attempt_key(id, record, number);
-        let queue = (name, record.concurrency_key());
+        let queue = (name, record.ticket(id));
         let channel = Channel::Preparing {
             is_committed: self.attempts.starts.push(name, id, number, mark),
             inputs: None,
         };
         let now = ledger.now(io);
-        let is_paced = self.scheduler.pace_start(name, &queue.1, now);
-        let paced =
-            is_paced.then(|| AfterCommit::Paced(Box::new((name.clone(), queue.1.clone())), now));
+        let is_paced = self.scheduler.pace_start(name, &queue.1.key, now);
+        let paced = is_paced
+            .then(|| AfterCommit::Paced(Box::new((name.clone(), queue.1.key.clone())), now));
         let attempt = Attempt::new(worker, number, key, channel, claim);
         self.insert_attempt(io, ledger, id, queue, attempt);
         paced
@@ -68,12 +68,13 @@ impl Placement {
         io: &Io,
         ledger: &Ledger,
         id: JobId,
-        (name, key): (&Text, Option<Text>),
+        (name, ticket): (&Text, Ticket),
         mut attempt: Attempt,
     ) {
         attempt.since = ledger.now(io);
         let (app, now) = (&attempt.worker, ledger.now(io));
-        self.scheduler.occupy((app, name), &key, attempt.claim, now);
+        self.scheduler
+            .occupy((app, name), &ticket, attempt.claim, now);
         self.attempts.insert(id, attempt);
     }
 
@@ -116,13 +117,7 @@ impl Placement {
             claim,
         );
         attempt.due = due;
-        self.insert_attempt(
-            io,
-            ledger,
-            id,
-            (&record.name, record.concurrency_key()),
-            attempt,
-        );
+        self.insert_attempt(io, ledger, id, (&record.name, record.ticket(id)), attempt);
         self.attempts.await_worker(id, record);
     }
 
@@ -138,11 +133,12 @@ impl Placement {
         let Some(mut attempt) = self.attempts.remove(id) else {
             return;
         };
-        let (name, key) = (&record.name, record.concurrency_key());
-        let held = (record.ticket(id), attempt.claim);
+        let (name, ticket) = (&record.name, record.ticket(id));
+        let held = (ticket.clone(), attempt.claim);
         self.scheduler
             .vacate((&attempt.worker, name), held, Evidence::None, now);
-        self.scheduler.occupy((&to, name), &key, attempt.claim, now);
+        self.scheduler
+            .occupy((&to, name), &ticket, attempt.claim, now);
         attempt.worker = to;
         self.attempts.insert(id, attempt);
         self.attempts.await_worker(id, record);

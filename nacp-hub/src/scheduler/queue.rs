@@ -1,7 +1,7 @@
 //! The order of one name's queued jobs, and its concurrency limits (specification, 16.7.4 and 16.7.5).
 //!
 //! Jobs with equal needs share a lane, so those that no free worker suits are passed in one step. Only a key's first job without
-//! needs competes, and only while the key has room, so a saturated key costs nothing. The jobs with needs, which have had an
+//! needs competes, first with the others of its [user](super::users), and only while the key has room, so a saturated key costs nothing. The jobs with needs, which have had an
 //! attempt, do not wait for a turn: a key can be in thousands of lanes, and no start may have to rank them all again.
 
 use std::cmp::Reverse;
@@ -13,6 +13,7 @@ use nacp_jobs::ids::JobId;
 use nacp_proto::{AppId, Text};
 
 use super::pace::Pace;
+use super::users::{User, Users};
 use crate::config::HubJob;
 
 /// Where a job may start.
@@ -36,13 +37,36 @@ pub(crate) struct Ticket {
     pub(crate) id: JobId,
     pub(crate) priority: i32,
     pub(crate) key: Option<Text>,
+    pub(crate) user: Option<Text>,
+}
+
+impl Ticket {
+    fn key_name(&self) -> KeyName {
+        (self.key.clone()).map_or_else(|| KeyName::Keyless(self.user.clone()), KeyName::Key)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum KeyName {
+    Key(Text),
+    /// One user's jobs without a key.
+    Keyless(Option<Text>),
+}
+
+impl KeyName {
+    const fn key(&self) -> Option<&Text> {
+        match self {
+            Self::Key(key) => Some(key),
+            Self::Keyless(_) => None,
+        }
+    }
 }
 
 /// `None` for the many jobs without needs.
 type Lane = Option<Arc<Needs>>;
 
-/// The priority, the key's turn and the job.
-type Rank = (Reverse<i32>, u64, JobId);
+/// The priority, the turn of the key or the user, and the job.
+pub(super) type Rank = (Reverse<i32>, u64, JobId);
 
 /// The key's number, the class, the priority and the job.
 type Entry = (u64, Class, Reverse<i32>, JobId);
@@ -97,7 +121,9 @@ pub(super) struct Queue {
     entries: BTreeSet<Entry>,
     /// The lanes of the queued jobs that have needs.
     lanes: BTreeMap<JobId, Arc<Needs>>,
-    keys: HashMap<Option<Text>, Key>,
+    /// Each with the user whose turns it takes.
+    keys: HashMap<KeyName, (Key, Option<Text>)>,
+    users: Users,
     turns: u64,
     ready: Ready,
     pace: Pace,
@@ -147,11 +173,12 @@ impl Queue {
         self.set_limits(limit, limit_per_key);
         self.pace.set_rates(rate, rate_per_key);
         self.ready = Ready::default();
-        for (name, key) in self.keys.clone() {
-            let limit = self.limit_of(&name);
-            if let Some(rank) = key.rank(limit) {
-                self.ready.set(&None, rank, true);
-            }
+        for (_, user) in self.keys.values() {
+            self.users.change(user, false, |user| user.ranks.clear());
+        }
+        for (name, (key, user)) in self.keys.clone() {
+            let limit = self.limit_of(name.key());
+            self.change_user(&user, false, |user| user.ranks.extend(key.rank(limit)));
             self.rank_limited(key, limit, true);
             if limit.is_none() {
                 self.rank_with_needs(key, usize::MAX, true);
@@ -183,18 +210,20 @@ impl Queue {
 
     fn update_paced(&mut self, name: &Option<Text>) {
         let is_paced = self.pace.holds(name.as_ref());
-        if self
-            .keys
-            .get(name)
-            .is_some_and(|key| key.is_paced != is_paced)
+        if self.key(name).is_some_and(|key| key.is_paced != is_paced)
+            && let Some(name) = name.clone()
         {
-            self.change(name, |_, key| key.is_paced = is_paced);
+            self.change(KeyName::Key(name), &None, |_, key| key.is_paced = is_paced);
         }
+    }
+
+    fn key(&self, name: &Option<Text>) -> Option<&Key> {
+        Some(&self.keys.get(&KeyName::Key(name.clone()?))?.0)
     }
 
     /// Returns whether a limit keeps the jobs of a key from starting.
     pub(super) fn is_at_limit(&self, name: &Option<Text>) -> bool {
-        let of_key = self.keys.get(name).zip(self.limit_of(name));
+        let of_key = self.key(name).zip(self.limit_of(name.as_ref()));
         self.limit.is_some_and(|limit| self.running >= limit)
             || of_key.is_some_and(|(key, limit)| key.running >= limit)
     }
@@ -220,29 +249,46 @@ impl Queue {
     pub(super) fn upcoming(
         &self,
         count: usize,
-        key_of: impl Fn(JobId) -> Option<Text>,
+        ticket_of: &impl Fn(JobId) -> Option<Ticket>,
     ) -> Vec<JobId> {
-        let firsts = self.ready.lanes.get(&None).into_iter().flatten();
-        let mut ranks: BTreeMap<Rank, u64> = firsts
-            .take(count)
-            .filter_map(|rank| Some((*rank, self.keys.get(&key_of(rank.2))?.number)))
-            .collect();
-        let starts = (self.turns + 1..).map_while(|turn| {
-            let ((priority, _, id), key) = ranks.pop_first()?;
-            let next = self
-                .entries
-                .range((key, Class::Plain, priority, id)..)
-                .nth(1);
-            let next = next.filter(|(number, ..)| *number == key);
-            ranks.extend(next.map(|(.., priority, id)| ((*priority, turn, *id), key)));
-            Some(id)
-        });
-        starts.take(count).collect()
+        let key_of = |rank: &Rank| self.keys.get(&ticket_of(rank.2)?.key_name());
+        // A user gets no more turns than are left after its first.
+        let jobs_of = |user, turns| {
+            let keys = self.users.ranks_of(user).take(turns);
+            let keys =
+                keys.filter_map(|rank| Some((*rank, self.jobs_after(&key_of(rank)?.0, rank))));
+            in_turns(keys.collect(), self.turns + 1).skip(1)
+        };
+        let firsts = self
+            .ready
+            .lanes
+            .get(&None)
+            .into_iter()
+            .flatten()
+            .take(count);
+        let firsts = firsts.zip((1..=count).rev());
+        let users =
+            firsts.filter_map(|(rank, turns)| Some((*rank, jobs_of(&key_of(rank)?.1, turns))));
+        let starts = in_turns(users.collect(), self.users.next_turn());
+        starts.map(|(_, id)| id).take(count).collect()
+    }
+
+    /// Returns a key's jobs without needs that follow its first.
+    fn jobs_after(
+        &self,
+        key: &Key,
+        (priority, _, id): &Rank,
+    ) -> impl Iterator<Item = (Reverse<i32>, JobId)> + use<'_> {
+        let (number, entries) = (key.number, &self.entries);
+        let later = entries
+            .range((number, Class::Plain, *priority, *id)..)
+            .skip(1);
+        later.map_while(move |(own, _, priority, id)| (*own == number).then_some((*priority, *id)))
     }
 
     pub(super) fn push(&mut self, ticket: Ticket, needs: Needs) {
         let lane = (needs != NO_NEEDS).then(|| Arc::new(needs));
-        self.change(&ticket.key, |queue, key| {
+        self.change(ticket.key_name(), &ticket.user, |queue, key| {
             queue
                 .lanes
                 .extend(lane.clone().map(|needs| (ticket.id, needs)));
@@ -256,7 +302,7 @@ impl Queue {
     }
 
     pub(super) fn remove(&mut self, ticket: Ticket) {
-        self.change(&ticket.key, |queue, key| {
+        self.change(ticket.key_name(), &ticket.user, |queue, key| {
             let lane = queue.lanes.remove(&ticket.id);
             key.queued -= u64::from(queue.entries.remove(&entry(key, &ticket, &lane)));
             if key.first.is_some_and(|(_, id)| id == ticket.id) {
@@ -268,55 +314,76 @@ impl Queue {
         });
     }
 
-    /// Counts an attempt, and sends its key to the back.
-    pub(super) fn start(&mut self, key: &Option<Text>) {
+    /// Counts an attempt, and sends its key and its user to the back.
+    pub(super) fn start(&mut self, ticket: &Ticket) {
         self.running += 1;
-        self.change(key, |queue, key| {
+        self.change(ticket.key_name(), &ticket.user, |queue, key| {
             queue.turns += 1;
             (key.turn, key.running) = (queue.turns, key.running + 1);
         });
     }
 
-    pub(super) fn finish(&mut self, key: &Option<Text>) {
+    pub(super) fn finish(&mut self, ticket: &Ticket) {
         self.running -= 1;
-        self.change(key, |_, key| key.running -= 1);
+        self.change(ticket.key_name(), &ticket.user, |_, key| key.running -= 1);
     }
 
     /// A key with a rate can lack room too, so it counts as limited.
-    fn limit_of(&self, key: &Option<Text>) -> Option<u32> {
+    fn limit_of(&self, key: Option<&Text>) -> Option<u32> {
         let for_rate = self.pace.limits_keys().then_some(u32::MAX);
         self.limit_per_key.or(for_rate).filter(|_| key.is_some())
     }
 
-    /// Changes a key, and ranks the jobs again whose rank depends on it.
-    fn change(&mut self, name: &Option<Text>, change: impl FnOnce(&mut Self, &mut Key)) {
-        let mut key = self.keys.get(name).copied().unwrap_or_else(|| {
+    /// Changes a key, and ranks the jobs again whose rank depends on it. A new key is that of `user`.
+    fn change(
+        &mut self,
+        name: KeyName,
+        user: &Option<Text>,
+        change: impl FnOnce(&mut Self, &mut Key),
+    ) {
+        let known = self.keys.remove(&name);
+        let is_new = known.is_none();
+        let (mut key, user) = known.unwrap_or_else(|| {
             self.turns += 1;
-            Key {
+            let key = Key {
                 number: self.turns,
                 turn: self.turns,
                 queued: 0,
                 running: 0,
-                is_paced: self.pace.holds(name.as_ref()),
+                is_paced: self.pace.holds(name.key()),
                 first: None,
-            }
+            };
+            (key, user.clone())
         });
-        let limit = self.limit_of(name);
-        let before = key.rank(limit);
+        let limit = self.limit_of(name.key());
+        let (before, turn) = (key.rank(limit), key.turn);
         self.rank_limited(key, limit, false);
         change(self, &mut key);
         self.rank_limited(key, limit, true);
-        if before != key.rank(limit) {
-            for (rank, is_ready) in [(before, false), (key.rank(limit), true)] {
-                if let Some(rank) = rank {
-                    self.ready.set(&None, rank, is_ready);
-                }
+        let is_idle = key.queued == 0 && key.running == 0;
+        self.change_user(&user, key.turn != turn, |user| {
+            user.keys = user.keys + usize::from(is_new) - usize::from(is_idle);
+            if before != key.rank(limit) {
+                before.map(|rank| user.ranks.remove(&rank));
+                user.ranks.extend(key.rank(limit));
             }
+        });
+        if !is_idle {
+            self.keys.insert(name, (key, user));
         }
-        if key.queued == 0 && key.running == 0 {
-            self.keys.remove(name);
-        } else {
-            self.keys.insert(name.clone(), key);
+    }
+
+    fn change_user(
+        &mut self,
+        name: &Option<Text>,
+        has_started: bool,
+        change: impl FnOnce(&mut User),
+    ) {
+        let [before, after] = self.users.change(name, has_started, change);
+        for (rank, is_ready) in [(before, false), (after, true)] {
+            if let Some(rank) = rank.filter(|_| before != after) {
+                self.ready.set(&None, rank, is_ready);
+            }
         }
     }
 
@@ -339,11 +406,26 @@ impl Queue {
 
     /// A job with needs whose key has no limit competes for as long as it is queued.
     fn rank_unlimited(&mut self, ticket: &Ticket, lane: &Lane, is_ready: bool) {
-        if lane.is_some() && self.limit_of(&ticket.key).is_none() {
+        if lane.is_some() && self.limit_of(ticket.key.as_ref()).is_none() {
             self.ready
                 .set(lane, (Reverse(ticket.priority), 0, ticket.id), is_ready);
         }
     }
+}
+
+/// Merges sequences of jobs that take turns, each given by the rank of its first job and the jobs that follow.
+fn in_turns<I: Iterator<Item = (Reverse<i32>, JobId)>>(
+    mut heads: BTreeMap<Rank, I>,
+    next_turn: u64,
+) -> impl Iterator<Item = (Reverse<i32>, JobId)> {
+    (next_turn..).map_while(move |turn| {
+        let ((priority, _, id), mut rest) = heads.pop_first()?;
+        heads.extend(
+            rest.next()
+                .map(|(priority, id)| ((priority, turn, id), rest)),
+        );
+        Some((priority, id))
+    })
 }
 
 fn entry(key: &Key, ticket: &Ticket, lane: &Lane) -> Entry {
@@ -356,160 +438,4 @@ fn entry(key: &Key, ticket: &Ticket, lane: &Lane) -> Entry {
 }
 
 #[cfg(test)]
-mod tests {
-    use rand_chacha::ChaCha8Rng;
-    use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
-
-    use super::*;
-
-    /// The rule as it is specified, without indexes.
-    #[derive(Default)]
-    struct Model {
-        queued: Vec<(Ticket, Needs)>,
-        running: Vec<Option<Text>>,
-        ring: Vec<Option<Text>>,
-    }
-
-    impl Model {
-        fn next(&self, suits: impl Fn(&Needs) -> bool) -> Option<JobId> {
-            let load = |key| self.running.iter().filter(|it| *it == key).count();
-            let order = |(ticket, needs): &(Ticket, Needs)| {
-                let turn = self.ring.iter().position(|key| *key == ticket.key);
-                let turn = turn.filter(|_| *needs == NO_NEEDS);
-                (
-                    !needs.is_solitary,
-                    Reverse(ticket.priority),
-                    turn,
-                    ticket.id,
-                )
-            };
-            let open = self.queued.iter().filter(|job| {
-                let (key, needs) = (&job.0.key, &job.1);
-                let ahead = self.queued.iter().filter(|other| {
-                    other.0.key == *key && other.1 != NO_NEEDS && order(other) < order(job)
-                });
-                let competes = *needs == NO_NEEDS || ahead.count() < MAX_COMPETING;
-                self.running.len() < 6
-                    && (key.is_none() || (load(key) < 2 && competes))
-                    && suits(needs)
-            });
-            let first = open.min_by_key(|job| order(job));
-            first.map(|(ticket, _)| ticket.id)
-        }
-
-        fn forget_idle_keys(&mut self) {
-            self.ring.retain(|key| {
-                self.running.contains(key) || self.queued.iter().any(|(it, _)| it.key == *key)
-            });
-        }
-    }
-
-    #[test]
-    fn a_start_ranks_a_bounded_number_of_jobs_however_many_lanes_there_are() {
-        let (mut queue, key) = (Queue::default(), Some(Text::new("a")));
-        queue.set_limits(None, Some(1));
-        for (id, key) in (0..200).zip([None, key.clone()].iter().cycle()) {
-            let needs = Needs {
-                failed_on: BTreeSet::from_iter([AppId::new(format!("worker/{id}")).unwrap()]),
-                ..Needs::default()
-            };
-            let (id, key) = (JobId(id), key.clone());
-            queue.push(
-                Ticket {
-                    id,
-                    priority: 0,
-                    key,
-                },
-                needs,
-            );
-        }
-        let before = queue.ready.heads.clone();
-        assert_eq!(before.len(), 100 + MAX_COMPETING);
-        queue.start(&None);
-        assert_eq!(queue.ready.heads, before);
-        queue.start(&key);
-        assert_eq!(queue.heads().count(), 100);
-    }
-
-    #[test]
-    fn the_upcoming_jobs_are_those_that_then_start() {
-        for seed in 0..40 {
-            let (mut rng, mut queue) = (ChaCha8Rng::seed_from_u64(seed), Queue::default());
-            let tickets: Vec<_> = (0..60)
-                .map(|id| Ticket {
-                    id: JobId(id),
-                    priority: (rng.next_u32() % 5) as i32,
-                    key: Some((rng.next_u64() % (seed + 1)).to_string().into()),
-                })
-                .collect();
-            for ticket in &tickets {
-                queue.push(ticket.clone(), Needs::default());
-            }
-            for left in [60, 44, 28, 12] {
-                let upcoming = queue.upcoming(16, |id| tickets[id.0 as usize].key.clone());
-                assert_eq!(upcoming.len(), left.min(16));
-                for id in upcoming {
-                    assert_eq!(queue.heads().next().unwrap().0, id, "seed {seed}");
-                    queue.start(&tickets[id.0 as usize].key);
-                    queue.remove(tickets[id.0 as usize].clone());
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn the_order_is_priority_then_turns_then_submission_within_the_limits() {
-        let mut started = 0;
-        for seed in 0..40 {
-            let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let mut below = |limit: usize| rng.next_u32() as usize % limit;
-            let (mut queue, mut model) = (Queue::default(), Model::default());
-            queue.set_limits(Some(6), Some(2));
-            for id in (1..300).map(JobId) {
-                match below(8) {
-                    0..3 => {
-                        let ticket = Ticket {
-                            id,
-                            priority: [i32::MIN, 0, 0, 5, i32::MAX][below(5)],
-                            key: [None, Some("a"), Some("b"), Some("c")][below(4)].map(Text::new),
-                        };
-                        let needs = Needs {
-                            is_suspect: below(4) == 0,
-                            is_solitary: below(16) == 0,
-                            ..Needs::default()
-                        };
-                        if !model.ring.contains(&ticket.key) {
-                            model.ring.push(ticket.key.clone());
-                        }
-                        model.queued.push((ticket.clone(), needs.clone()));
-                        queue.push(ticket, needs);
-                    }
-                    3 if !model.queued.is_empty() => {
-                        queue.remove(model.queued.remove(below(model.queued.len())).0);
-                    }
-                    4 | 5 if !model.running.is_empty() => {
-                        queue.finish(&model.running.remove(below(model.running.len())));
-                    }
-                    _ => {
-                        let takes_suspects = below(2) == 0;
-                        let suits = |needs: &Needs| takes_suspects || !needs.is_suspect;
-                        let next = queue.heads().find(|(_, needs)| suits(needs));
-                        let next = next.map(|(id, _)| id);
-                        assert_eq!(next, model.next(suits), "seed {seed}");
-                        for (ticket, _) in model.queued.extract_if(.., |it| Some(it.0.id) == next) {
-                            model.ring.retain(|key| *key != ticket.key);
-                            model.ring.push(ticket.key.clone());
-                            model.running.push(ticket.key.clone());
-                            queue.start(&ticket.key);
-                            queue.remove(ticket);
-                            started += 1;
-                        }
-                    }
-                }
-                model.forget_idle_keys();
-                assert_eq!(queue.keys.len(), model.ring.len(), "seed {seed}");
-            }
-        }
-        assert!(started > 2000, "{started}");
-    }
-}
+mod tests;

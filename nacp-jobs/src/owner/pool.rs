@@ -1,4 +1,4 @@
-//! The concurrency limit and the queue of one handler.
+//! The positions of queued jobs that have one order (specification, 15.2.3).
 
 use std::time::Duration;
 
@@ -7,17 +7,15 @@ use crate::ids::JobId;
 use crate::io::{Io, Timer};
 
 /// Positions refreshed each time at the front of the queue, and further back.
-const FRONT: usize = 32;
-const SWEEP: usize = 96;
+pub(crate) const FRONT: usize = 32;
+pub(crate) const SWEEP: usize = 96;
 
 /// The shortest time between two refreshes of one queue's positions.
-const POSITION_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const POSITION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// `T` orders the jobs.
 #[derive(Debug)]
 pub struct Pool<T = JobId> {
-    limit: Option<usize>,
-    busy: usize,
     queue: JobSet<T>,
     /// Whether positions have changed since the current sweep began.
     is_stale: bool,
@@ -30,8 +28,6 @@ pub struct Pool<T = JobId> {
 impl<T> Default for Pool<T> {
     fn default() -> Self {
         Self {
-            limit: None,
-            busy: 0,
             queue: JobSet::default(),
             is_stale: false,
             sweep: None,
@@ -41,17 +37,6 @@ impl<T> Default for Pool<T> {
 }
 
 impl<T: Numbered> Pool<T> {
-    pub(crate) fn new(limit: Option<usize>) -> Self {
-        Self {
-            limit: limit.map(|limit| limit.max(1)),
-            ..Self::default()
-        }
-    }
-
-    pub(crate) const fn is_limited(&self) -> bool {
-        self.limit.is_some()
-    }
-
     /// Queues a job in its order, and returns its position or an upper bound of it.
     pub fn push(&mut self, job: T) -> u64 {
         self.queue.insert(job);
@@ -70,32 +55,6 @@ impl<T: Numbered> Pool<T> {
         if let Some((_, count)) = self.sweep.as_mut().filter(|(last, _)| job <= *last) {
             *count = count.saturating_sub(1);
         }
-    }
-
-    /// Returns the job that may start now.
-    pub(crate) fn next(&self) -> Option<T> {
-        let has_slot = self.limit.is_none_or(|limit| self.busy < limit);
-        self.queue.first().filter(|_| has_slot)
-    }
-
-    /// Returns the number of slots that are neither in use nor waited for.
-    pub(crate) fn free(&self) -> usize {
-        self.limit
-            .unwrap_or(usize::MAX)
-            .saturating_sub(self.busy + self.queue.len())
-    }
-
-    /// Returns the number of slots in use.
-    pub(crate) const fn busy(&self) -> usize {
-        self.busy
-    }
-
-    pub(crate) const fn acquire(&mut self) {
-        self.busy += 1;
-    }
-
-    pub(crate) const fn release(&mut self) {
-        self.busy -= 1;
     }
 
     /// Refreshes positions, and if there were any, stays throttled until `timer` fires.
@@ -135,7 +94,7 @@ mod tests {
 
     #[test]
     fn refreshes_are_bounded_and_end_with_exact_positions() {
-        let mut pool = Pool::new(Some(1));
+        let mut pool = Pool::default();
         let mut known: BTreeMap<_, _> =
             (0..1000).map(|n| (JobId(n), pool.push(JobId(n)))).collect();
         assert_eq!(pool.refresh(), []);

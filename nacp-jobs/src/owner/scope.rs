@@ -82,8 +82,8 @@ pub fn includes(scope: Option<&Text>, other: Option<&Text>) -> bool {
     scope == other || owner.is_some_and(|owner| other.is_none_or(|other| other == owner))
 }
 
-/// Returns whose share of the retained outcomes a scope uses. One credential can claim every id under its prefix.
-pub(crate) fn share(scope: &Text) -> Text {
+/// Returns whose turns and whose share of the retained outcomes a scope uses. One credential can claim every id under its prefix.
+pub fn share(scope: &Text) -> Text {
     let is_principal = scope.trim_start_matches(MARK).starts_with("user:");
     match scope.rfind('/').filter(|_| !is_principal) {
         Some(slash) => Text::new(&scope[..=slash]),

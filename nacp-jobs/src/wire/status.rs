@@ -13,7 +13,7 @@ pub enum JobState {
     /// Running, or submitted with no status received yet.
     #[doc(alias = "running")]
     Runs,
-    /// Queued behind earlier jobs.
+    /// Queued for a slot.
     #[doc(alias = "queued")]
     Waits {
         /// The queue position, from 1.

@@ -1,5 +1,6 @@
 //! The job handlers, and which job takes each one's next slot.
 
+mod queue;
 mod sharing;
 
 use hashbrown::HashMap;
@@ -12,9 +13,11 @@ use crate::effect::Effect;
 use crate::failure;
 use crate::ids::{HandlerId, IdSet, JobId};
 use crate::io::{Io, Timer};
-use crate::owner::pool::Pool;
+use crate::owner::pool::POSITION_INTERVAL;
+use crate::owner::scope;
 use crate::stream::Streaming;
 use crate::wire::Shared;
+use queue::{Queue, User};
 pub use sharing::SharedSlots;
 use sharing::Sharing;
 
@@ -26,15 +29,38 @@ pub(super) struct Slots {
     /// The handlers that may have a job to start, or positions to refresh.
     changed: IdSet<HandlerId>,
     sharing: Sharing,
+    /// The latest turn of any user. Handlers that share slots give a user the same one.
+    turns: u64,
 }
 
 #[derive(Debug)]
 struct Handler {
-    pool: Pool,
+    limit: Option<usize>,
+    /// The slots in use.
+    busy: usize,
+    queue: Queue,
+    /// Whether the last refresh of positions was too recent for another.
+    is_throttled: bool,
     streaming: Option<Streaming>,
     is_cancellable: bool,
     /// Jobs and runs that need the handler, plus one while it is registered.
     users: usize,
+}
+
+impl Handler {
+    fn has_slot(&self) -> bool {
+        self.limit.is_none_or(|limit| self.busy < limit)
+    }
+
+    /// Returns the job that may start now, with its turn.
+    fn next(&self) -> Option<(u64, JobId)> {
+        self.queue.first().filter(|_| self.has_slot())
+    }
+
+    /// Returns whose turns a job takes. Without a limit, nobody waits for another.
+    fn user_of(&self, job: &Job) -> User {
+        self.limit.and(job.scope.as_ref()).map(scope::share)
+    }
 }
 
 impl Slots {
@@ -52,7 +78,10 @@ impl Slots {
             self.sharing.insert(id, slots, name.clone());
         }
         let handler = Handler {
-            pool: Pool::new(limit.or_else(|| Some(shared?.count))),
+            limit: (limit.or_else(|| Some(shared?.count))).map(|limit| limit.max(1)),
+            busy: 0,
+            queue: Queue::default(),
+            is_throttled: false,
             streaming: None,
             is_cancellable: false,
             users: 1,
@@ -173,15 +202,15 @@ impl Slots {
         let Some(handler) = self.handlers.get_mut(&id) else {
             return false;
         };
-        handler.pool.acquire();
+        handler.busy += 1;
         handler.users += 1;
-        handler.pool.is_limited()
+        handler.limit.is_some()
     }
 
     /// Frees the slot of a run that has returned.
     pub(super) fn release(&mut self, io: &mut Io, id: HandlerId) {
-        if let Some(pool) = self.change(id) {
-            pool.release();
+        if let Some(handler) = self.change(id) {
+            handler.busy -= 1;
         }
         self.remove_user(io, id);
     }
@@ -201,59 +230,105 @@ impl Slots {
 
     pub(super) fn enqueue(&mut self, id: JobId, job: &mut Job) {
         self.bind(job);
-        if let Some(pool) = job.handler.and_then(|handler| self.change(handler)) {
-            job.place = pool.push(id);
+        let Some((own, handler)) = job.handler.and_then(|it| self.handlers.get_key_value(&it))
+        else {
+            return;
+        };
+        let (own, user) = (*own, handler.user_of(job));
+        self.turns += 1;
+        let open = self.sharers(own).filter(|it| it.has_slot());
+        let shared = open.filter_map(|it| it.queue.turn_of(&user)).max();
+        let turn = shared.unwrap_or(self.turns);
+        if let Some(handler) = self.change(own) {
+            job.place = handler.queue.push(user, turn, id);
         }
     }
 
     /// Takes a job out of its queue, and reserves or frees its slot, as its new state requires.
     pub(super) fn handle_transition(&mut self, id: JobId, job: &Job, from: State) {
-        let Some(pool) = job.handler.and_then(|handler| self.change(handler)) else {
+        let Some((own, handler)) = job.handler.and_then(|it| Some((it, self.change(it)?))) else {
             return;
         };
-        if from == State::Queued {
-            pool.remove(id);
-        }
         match (from.reserves_slot(), job.state.reserves_slot()) {
-            (false, true) => pool.acquire(),
-            (true, false) => pool.release(),
+            (false, true) => handler.busy += 1,
+            (true, false) => handler.busy -= 1,
             _ => {}
+        }
+        if from == State::Queued {
+            let user = handler.user_of(job);
+            handler.queue.remove(&user, id);
+            if job.state.reserves_slot() {
+                self.end_turn(own, &user);
+            }
         }
     }
 
-    /// Returns the job that may take one of a handler's slots now. Of the handlers that share them, the oldest job is first.
+    /// Sends a user to the back, at a handler and at those that share its slots. At one that is at its own limit, it has had no turn.
+    fn end_turn(&mut self, own: HandlerId, user: &User) {
+        self.turns += 1;
+        let slots = self.sharing.slots_of(own).into_iter();
+        let sharers = slots.flat_map(|slots| self.sharing.handlers(slots));
+        for id in sharers.chain([own]) {
+            if let Some(handler) = self.handlers.get_mut(&id)
+                && (id == own || handler.has_slot())
+            {
+                handler.queue.set_turn(user, self.turns);
+                self.changed.insert(id);
+            }
+        }
+    }
+
+    /// Returns the handlers that share slots with this one, including itself, or none.
+    fn sharers(&self, id: HandlerId) -> impl Iterator<Item = &Handler> {
+        let slots = self.sharing.slots_of(id).into_iter();
+        let ids = slots.flat_map(|slots| self.sharing.handlers(slots));
+        ids.filter_map(|id| self.handlers.get(&id))
+    }
+
+    /// Returns how many of the slots that a handler shares are not in use.
+    fn free_shared(&self, id: HandlerId) -> Option<usize> {
+        let slots = self.sharing.slots_of(id)?;
+        Some((slots.count).saturating_sub(self.sharers(id).map(|it| it.busy).sum()))
+    }
+
+    /// Returns the job that may take one of a handler's slots now. Of the handlers that share them, a user's oldest job is first.
     pub(super) fn next_job(&self, id: HandlerId) -> Option<JobId> {
-        let pool = |id| Some(&self.handlers.get(&id)?.pool);
-        let Some(slots) = self.sharing.slots_of(id) else {
-            return pool(id)?.next();
-        };
-        let pools = || self.sharing.handlers(slots).filter_map(pool);
-        let has_slot = pools().map(Pool::busy).sum::<usize>() < slots.count;
-        pools().filter_map(Pool::next).min().filter(|_| has_slot)
+        let (_, job) = match self.free_shared(id) {
+            None => self.handlers.get(&id)?.next(),
+            Some(0) => None,
+            Some(_) => self.sharers(id).filter_map(Handler::next).min(),
+        }?;
+        Some(job)
     }
 
     /// Returns how many more jobs of a name would start at once, or `None` if it has no handler.
     pub(super) fn free(&self, name: &str) -> Option<usize> {
-        let pool = |id| Some(&self.handlers.get(&id)?.pool);
         let id = *self.registered.get(name)?;
-        let shared = self.sharing.slots_of(id).map_or(usize::MAX, |slots| {
-            let pools = self.sharing.handlers(slots).filter_map(pool);
-            slots.count.saturating_sub(pools.map(Pool::busy).sum())
-        });
-        Some(pool(id)?.free().min(shared))
+        let Handler {
+            limit, busy, queue, ..
+        } = self.handlers.get(&id)?;
+        let own = limit
+            .unwrap_or(usize::MAX)
+            .saturating_sub(busy + queue.len());
+        Some(own.min(self.free_shared(id).unwrap_or(usize::MAX)))
     }
 
     /// Returns the queue positions to publish now.
     pub(super) fn refresh_positions(&mut self, io: &mut Io, id: HandlerId) -> Vec<(JobId, u64)> {
-        match self.handlers.get_mut(&id) {
-            Some(handler) => handler.pool.refresh_throttled(io, || Timer::Positions(id)),
-            None => Vec::new(),
+        let Some(handler) = self.handlers.get_mut(&id).filter(|it| !it.is_throttled) else {
+            return Vec::new();
+        };
+        let places = handler.queue.refresh();
+        if !places.is_empty() {
+            handler.is_throttled = true;
+            io.wake_after(POSITION_INTERVAL, Timer::Positions(id));
         }
+        places
     }
 
     pub(super) fn handle_positions_due(&mut self, id: HandlerId) {
-        if let Some(pool) = self.change(id) {
-            pool.is_throttled = false;
+        if let Some(handler) = self.change(id) {
+            handler.is_throttled = false;
         }
     }
 
@@ -263,10 +338,10 @@ impl Slots {
         self.changed.pop_first()
     }
 
-    /// Returns a handler's pool, and marks it as changed.
-    fn change(&mut self, id: HandlerId) -> Option<&mut Pool> {
+    /// Returns a handler, and marks it as changed.
+    fn change(&mut self, id: HandlerId) -> Option<&mut Handler> {
         let handler = self.handlers.get_mut(&id)?;
         self.changed.insert(id);
-        Some(&mut handler.pool)
+        Some(handler)
     }
 }

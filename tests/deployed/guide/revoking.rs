@@ -136,11 +136,12 @@ impl Queue {
         self.site.server.revise_rights();
     }
 
-    /// Lets the queue run to its end, and returns the orders that have started.
-    async fn run(&mut self) -> Vec<u32> {
+    /// Lets the queue run until Bob's job has ended and so many have started, and returns their orders.
+    async fn run(&mut self, count: usize) -> Vec<u32> {
         self.site.store.release();
-        let last = within("the last job", self.jobs[3].response()).await;
+        let last = within("Bob's job", self.jobs[3].response()).await;
         assert_eq!(last.unwrap(), Receipt::new("bob", 4));
+        self.site.store.wait_started(count).await;
         Vec::from_iter(self.site.store.started().iter().map(|it| it.order))
     }
 
@@ -159,7 +160,7 @@ impl Queue {
 
 async fn the_queued_jobs_of_a_revoked_user_still_start(route: Route) {
     let mut queue = Queue::revoked(route).await;
-    assert_eq!(queue.run().await, [1, 2, 3, 4]);
+    assert_eq!(queue.run(4).await, [1, 2, 4, 3]);
     let receipts = [2, 3].map(|order| Ok(Receipt::new("ann", order)));
     assert_eq!(queue.outcomes().await, receipts);
 }
@@ -167,7 +168,7 @@ async fn the_queued_jobs_of_a_revoked_user_still_start(route: Route) {
 async fn revising_rights_cancels_only_the_jobs_without_a_key(route: Route) {
     let mut queue = Queue::revoked(route).await;
     queue.withdraw_rights();
-    assert_eq!(queue.run().await, [1, 3, 4]);
+    assert_eq!(queue.run(3).await, [1, 3, 4]);
     for outcome in queue.outcomes().await {
         assert_eq!(outcome.unwrap_err().why(), Some("forbidden"));
     }
@@ -179,7 +180,7 @@ async fn revising_rights_cancels_only_the_jobs_without_a_key(route: Route) {
 async fn aborting_by_user_keeps_all_queued_jobs_from_starting(route: Route) {
     let mut queue = Queue::revoked(route).await;
     abort_jobs_of(&queue.site.server, "user:ann").await;
-    assert_eq!(queue.run().await, [1, 4]);
+    assert_eq!(queue.run(2).await, [1, 4]);
     for outcome in queue.outcomes().await {
         assert_matches!(outcome, Err(RequestError::Aborted(_)));
     }

@@ -14,7 +14,7 @@ pub struct SharedSlots {
     pub(crate) count: usize,
 }
 
-/// The shared slots and the name of each handler that has a pool. One that has been removed may still use them.
+/// The shared slots and the name of each handler that has any. One that has been removed may still use them.
 #[derive(Debug, Default)]
 pub(super) struct Sharing(BTreeMap<HandlerId, (SharedSlots, Text)>);
 
