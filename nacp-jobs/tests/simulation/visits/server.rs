@@ -468,8 +468,8 @@ impl Server {
         }
         let info = self.endpoint.node().info();
         assert_eq!(
-            (info.links, info.peers),
-            (0, 0),
+            (info.links, info.peers, info.memory),
+            (0, 0, 0),
             "21.1.3 a link outlasts its end"
         );
         self.oracle.finish(counts);
