@@ -794,6 +794,8 @@ export interface JobRecord<P = any> {
   name: string;
   key?: string;
   from?: string;
+  /** The verified user that it belongs to. */
+  user?: string;
   stage: JobStage;
   submittedAt?: number;
   finishedAt?: number;
@@ -1077,7 +1079,7 @@ export class RequestError extends Error {
   readonly reason: string;
   /**
    * The kind of failure, if known: `aborted`, `dependency-failed`, `expired`, `not-found`, `panicked`, `permanent`, `timed-out`,
-   * `unsupported`, `worker-lost`, …
+   * `unknown-here`, `unsupported`, `worker-lost`, …
    */
   readonly kind?: string;
   /** The id under which the peer has logged an internal error. The message may then have only this id. */

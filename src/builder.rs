@@ -23,7 +23,7 @@ use std::sync::Arc;
 use nacp_link::Config;
 use nacp_proto::{AppId, AppIdError};
 
-use crate::connection::Sockets;
+use crate::connection::{Sockets, Target};
 use crate::store::Entries;
 use crate::{Handlers, IntoAppId, NApp};
 pub use start::StartError;
@@ -87,6 +87,8 @@ pub struct Builder {
     /// Only [`jobs`](Self::jobs) names this function, so that a program without a store does not link its reader.
     restore: Option<fn(&Arc<nacp_runtime::Driver>, Entries)>,
     names: Option<PathBuf>,
+    /// The hub that keeps the keyed jobs.
+    jobs_at: Option<Target>,
 }
 
 /// # Creating an app
@@ -116,6 +118,7 @@ impl Builder {
             jobs: nacp_jobs::Config::default(),
             restore: None,
             names: None,
+            jobs_at: None,
         }
     }
 

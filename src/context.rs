@@ -93,8 +93,8 @@ macro_rules! common {
 
             /// Returns the verified user whose request this is. A stored job keeps its user across restarts.
             ///
-            /// It is `None` for a stranger, for the local user of an app without a policy, and for a job that a hub has assigned or
-            /// that was stored without a user.
+            /// It is `None` for a stranger, for the local user of an app without a policy, and for a job that was stored without a user.
+            /// A job that a hub has assigned has one only under [`jobs_at`](crate::Builder::jobs_at).
             pub fn user(&self) -> Option<crate::auth::UserId> {
                 self.invocation.user()
             }

@@ -177,3 +177,7 @@ struct WebGuide;
 #[cfg(all(doctest, feature = "http", feature = "typescript"))]
 #[doc = include_str!("../docs/guide/http.md")]
 struct HttpGuide;
+
+#[cfg(all(doctest, feature = "tls"))]
+#[doc = include_str!("../docs/guide/replicas.md")]
+struct ReplicasGuide;

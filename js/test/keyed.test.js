@@ -25,10 +25,10 @@ async function worker(t, state, argument = 1) {
   if (state === "reported") ack(wire, (await responseTo(wire, "first")).id);
   await settled();
   /** Sends a request, and returns what it led to. */
-  const submit = async (mode, { argument = 1, id = "other", retry = 0 } = {}) => {
+  const submit = async (mode, { argument = 1, id = "other", retry = 0, ...more } = {}) => {
     const before = runs.length;
     const plain = { unmarked: ["film", argument], watch: ["NApp.join", "film"] };
-    const sent = request(wire, ...(plain[mode] ?? ["NApp.resubmit", [{ name: "film", mode, id, retry }, argument]]), KEYED);
+    const sent = request(wire, ...(plain[mode] ?? ["NApp.resubmit", [{ name: "film", mode, id, retry, ...more }, argument]]), KEYED);
     await settled();
     const response = wire.heard.find(({ type, meta }) => type === "response" && meta.parentId === sent);
     if (runs.length > before) return "start";
@@ -56,6 +56,11 @@ for (const [mode, argument, expected] of [
     assert.equal(results.join(" "), expected);
   });
 }
+
+test("15.3.7: a job that is too young to have expired is unknown here", async (t) => {
+  const { submit } = await worker(t, "unknown");
+  assert.deepEqual([await submit("join", { ageMs: DAY - 1 }), await submit("join", { ageMs: DAY })], ["unknown-here", "expired"]);
+});
 
 test("an abort of an unknown or failed job stops later resubmissions", async (t) => {
   for (const state of ["unknown", "failed"]) {

@@ -48,18 +48,23 @@ for (const [situation, status, instance, mode] of [
   ["was stored", { isStored: true }, "2", "join"],
 ]) {
   test(`a job that ${situation} is resubmitted as ${mode}`, async (t) => {
+    const clock = t.mock.method(Date, "now", () => 1000);
     const session = await caller(t, { status });
+    clock.mock.mockImplementation(() => 1040);
     await session.reconnect(instance);
-    assert.deepEqual(session.requests(), [["NApp.resubmit", [{ name: "film", mode, id: session.firstId, retry: 0 }, 7]]]);
+    const age = mode === "join" && { ageMs: 40 };
+    assert.deepEqual(session.requests(), [["NApp.resubmit", [{ name: "film", mode, id: session.firstId, retry: 0, ...age }, 7]]]);
   });
 }
 
-test("an outcome that the worker no longer retains is an error, not a second run", async (t) => {
-  const session = await caller(t);
-  await session.reconnect("1");
-  session.wire.answer(session.job, { kind: "expired" }, FAILED);
-  await assert.rejects(session.job.response(), { kind: "expired" });
-});
+for (const kind of ["expired", "unknown-here"]) {
+  test(`a job that is ${kind} at its worker is an error, not a second run`, async (t) => {
+    const session = await caller(t);
+    await session.reconnect("1");
+    session.wire.answer(session.job, { kind }, FAILED);
+    await assert.rejects(session.job.response(), { kind });
+  });
+}
 
 test("a join that is replayed to a worker that restarted without a store starts the job again", async (t) => {
   const session = await caller(t);

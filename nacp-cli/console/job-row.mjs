@@ -270,14 +270,14 @@ async function prioritize({ link, id, name }, priority, options) {
 }
 
 /** @param {Job} job */
-function summarize({ link, hasHistory, from, stage, place, submittedAt, finishedAt, retryAt, abortedBy, retriedBy, attempts }) {
+function summarize({ link, hasHistory, from, user, stage, place, submittedAt, finishedAt, retryAt, abortedBy, retriedBy, attempts }) {
   const now = Date.now();
   const latest = attempts.at(-1);
   return [
     place && `position ${number(place)}`,
     latest && `attempt ${latest.number} on ${latest.worker}`,
     link.via && !hasHistory && `on ${link.app}`,
-    from && `from ${from}`,
+    from && `from ${user ?? from}`,
     retriedBy && `retried by ${retriedBy}`,
     // A record keeps this through a retry.
     stage === "aborted" && abortedBy && `aborted by ${abortedBy}`,

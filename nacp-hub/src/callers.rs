@@ -5,13 +5,16 @@ use nacp_jobs::ids::{JobId, ReaderId};
 use nacp_jobs::io::Io;
 use nacp_jobs::owner::controls::{Controls, PendingControl};
 use nacp_jobs::owner::readers::{Conclusion, Readers};
+use nacp_jobs::owner::unread::UnreadInput;
 use nacp_jobs::owner::{access, scope};
+use nacp_jobs::wire::relay::Relayed;
 use nacp_jobs::wire::{Control, Status};
-use nacp_link::{Answer, JobAction};
+use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::AppId;
 
 use crate::awaited::{HubPurpose, HubTimer};
 use crate::catalog::Job;
+use crate::config::HubConfig;
 use crate::job::state::State;
 use crate::ledger::Ledger;
 use crate::rights::may_wait;
@@ -19,6 +22,7 @@ use crate::rights::may_wait;
 #[derive(Debug, Default)]
 pub(crate) struct Callers {
     pub(crate) readers: Readers,
+    pub(crate) unread: UnreadInput,
     controls: Controls,
 }
 
@@ -54,6 +58,21 @@ impl Callers {
                     && scope::is_reached(io, app, record.scope.as_ref())
                     && access::allows_by_key(io, app, action, &record.job_key(), Some(&record.from))
             })
+    }
+
+    /// Marks a reader as that of a replica's client.
+    pub(crate) fn attach_relayed(
+        &mut self,
+        io: &mut Io,
+        config: &HubConfig,
+        (reader, request): (ReaderId, &Requested),
+        relayed: &Relayed,
+    ) {
+        self.readers.set_relayed(reader, relayed.may_return);
+        // One user's joins must not fill the link that all users of a replica share.
+        if self.readers.count() <= config.max_jobs {
+            io.node.jobs().set_exempt(&request.running, true);
+        }
     }
 
     pub(crate) fn may_retry(

@@ -10,6 +10,7 @@ mod lookup;
 mod losses;
 mod membership;
 mod merge;
+mod positions;
 mod segment;
 mod select;
 mod stub;
@@ -19,14 +20,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use hashbrown::HashMap;
-use nacp_jobs::JobStage;
 use nacp_jobs::ids::{JobId, JobKey};
 use nacp_jobs::io::Io;
 use nacp_jobs::owner::index::KeyIndex;
-use nacp_jobs::owner::pool::Pool;
+use nacp_jobs::owner::positions::Throttle;
 use nacp_jobs::owner::set::JobSet;
 use nacp_jobs::owner::shares::Shares;
 use nacp_jobs::wire::Status;
+use nacp_jobs::{JobStage, service};
 use nacp_proto::{AppId, Payload, Text};
 
 use crate::awaited::HubTimer;
@@ -42,6 +43,7 @@ pub(crate) use evicted::Remnant;
 use ids::IdIndex;
 pub(crate) use lookup::{Lookup, Unread};
 pub(crate) use losses::{Empty, Losses};
+use positions::Positions;
 pub(crate) use segment::{Member, PastAttempts, Segment};
 pub(crate) use select::{MAX_PAGE, MAX_SCANNED, Order, history_window};
 pub(crate) use stub::{Outline, Stub};
@@ -134,7 +136,8 @@ struct Queue {
     /// `None` if the name is only found in the store.
     policy: Option<HubJob>,
     /// The positions of the queued jobs.
-    queued: Pool<Rank>,
+    queued: Positions<Rank>,
+    throttle: Throttle,
     stages: batches::Stages,
 }
 
@@ -149,6 +152,7 @@ pub(crate) struct Usage {
     pub(crate) jobs: u64,
     pub(crate) of_caller: u64,
     pub(crate) bytes: u64,
+    pub(crate) bytes_of_caller: u64,
 }
 
 #[derive(Debug, Default)]
@@ -163,8 +167,8 @@ pub(crate) struct Catalog {
     dates: Dates,
     by_key: KeyIndex,
     by_id: IdIndex,
-    /// The unfinished jobs that each app has started.
-    by_caller: HashMap<AppId, JobSet>,
+    /// The unfinished jobs that each app has started, and their bytes.
+    by_caller: HashMap<AppId, (JobSet, u64)>,
     /// Of the unfinished jobs.
     deadlines: BTreeSet<(u64, JobId)>,
     /// By date, unlike the deadlines.
@@ -236,7 +240,9 @@ impl Catalog {
 
     /// Returns the names that are only found in the store and have unfinished jobs, with the number of those.
     pub(crate) fn unconfigured(&self) -> impl Iterator<Item = (&Text, usize)> {
-        let queues = self.queues.iter().filter(|(_, it)| it.policy.is_none());
+        let queues = self.queues.iter();
+        let queues =
+            queues.filter(|(name, it)| it.policy.is_none() && service::split(name).is_none());
         queues.filter_map(|(name, queue)| {
             let stages = JobStage::ALL.into_iter().filter(|it| !it.is_finished());
             let jobs = stages.map(|stage| queue.jobs(stage).len()).sum();
@@ -253,9 +259,11 @@ impl Catalog {
     }
 
     pub(crate) fn usage(&self, caller: &AppId) -> Usage {
+        let own = self.by_caller.get(caller);
         Usage {
             jobs: self.unfinished,
-            of_caller: self.by_caller.get(caller).map_or(0, JobSet::len) as u64,
+            of_caller: own.map_or(0, |(jobs, _)| jobs.len() as u64),
+            bytes_of_caller: own.map_or(0, |(_, bytes)| *bytes),
             bytes: self.unfinished_bytes,
         }
     }
@@ -310,8 +318,10 @@ impl Catalog {
     /// Refreshes the queue positions of one name, and returns the jobs concerned. `None` once all are up to date.
     pub(crate) fn refresh_positions(&mut self, io: &mut Io) -> Option<Vec<JobId>> {
         let name = self.moved.pop_first()?;
-        let queued = &mut self.queues.get_mut(&name)?.queued;
-        let places = queued.refresh_throttled(io, || HubTimer::Positions(name).into());
+        let Queue {
+            queued, throttle, ..
+        } = self.queues.get_mut(&name)?;
+        let places = throttle.pass(io, || queued.refresh(), || HubTimer::Positions(name).into());
         let jobs = places.into_iter().filter_map(|((_, id), place)| {
             self.jobs.get_mut(&id)?.place = narrow(place);
             Some(id)
@@ -321,7 +331,7 @@ impl Catalog {
 
     pub(crate) fn unthrottle(&mut self, name: Text) {
         if let Some(queue) = self.queues.get_mut(&name) {
-            queue.queued.is_throttled = false;
+            queue.throttle.end();
             self.moved.insert(name);
         }
     }
@@ -407,15 +417,17 @@ impl Catalog {
                 job.bytes = record.size(Field::Argument);
                 self.unfinished += 1;
                 self.unfinished_bytes += job.bytes;
-                self.by_caller.entry(record.payer()).or_default().insert(id);
+                let (jobs, bytes) = self.by_caller.entry(record.payer()).or_default();
+                jobs.insert(id);
+                *bytes += job.bytes;
             }
             [true, false] => {
                 self.unfinished -= 1;
                 self.unfinished_bytes -= job.bytes;
                 let jobs = self.by_caller.entry(record.payer());
-                jobs.and_replace_entry_with(|_, mut jobs| {
+                jobs.and_replace_entry_with(|_, (mut jobs, bytes)| {
                     jobs.remove(id);
-                    (!jobs.is_empty()).then_some(jobs)
+                    (!jobs.is_empty()).then(|| (jobs, bytes - job.bytes))
                 });
             }
             _ => {}

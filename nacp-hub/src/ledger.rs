@@ -24,6 +24,7 @@ use nacp_jobs::io::Io;
 use nacp_jobs::owner::admission;
 use nacp_jobs::owner::controls::Operator;
 use nacp_jobs::owner::evicted::{EvictedKey, EvictedKeys, Evictions};
+use nacp_jobs::service;
 use nacp_link::Answer;
 use nacp_proto::{AppId, Text};
 
@@ -40,6 +41,12 @@ use crate::storage::Store;
 
 /// The deadlines handled before other work gets a turn.
 pub(crate) const DEADLINE_BATCH: usize = 1024;
+
+/// Services add no name beyond so many.
+const MAX_NAMES: usize = 65_536;
+
+/// So many users of services can together use up `max_job_bytes`.
+const USER_SHARES: u64 = 16;
 
 #[derive(Debug)]
 pub(crate) struct Ledger {
@@ -146,8 +153,33 @@ impl Ledger {
     }
 
     pub(crate) fn check_name(&self, name: &str) -> Result<(), Answer> {
-        let policy = self.catalog.policy(name);
-        policy.map(drop).ok_or_else(|| failure::unknown_job(name))
+        let is_service = || {
+            service::split(name).is_some_and(|(_, own)| own.len() <= AppId::MAX_BYTES)
+                && (self.catalog.has_name(name) || self.catalog.names().count() < MAX_NAMES)
+        };
+        let is_accepted = self.catalog.policy(name).is_some() || is_service();
+        is_accepted
+            .then_some(())
+            .ok_or_else(|| failure::unknown_job(name))
+    }
+
+    /// Refuses a job by which one of a service's users would take more than its share (specification, 16.9.3).
+    pub(crate) fn check_share(
+        &self,
+        user: &AppId,
+        max_jobs: u64,
+        bytes: usize,
+    ) -> Result<(), Answer> {
+        let (config, used) = (&self.config, self.catalog.usage(user));
+        let max_bytes = (config.max_job_bytes / USER_SHARES).max(config.max_value_bytes as u64);
+        // The hub's own limit refuses a larger argument for good.
+        let bytes = used.bytes_of_caller + bytes.min(config.max_value_bytes) as u64;
+        let jobs = ("max_jobs_per_caller", used.of_caller + 1, max_jobs);
+        admission::check_limits("too many unfinished jobs: the server's", [jobs])?;
+        admission::check_limits(
+            "this user's share of",
+            [("max_job_bytes", bytes, max_bytes)],
+        )
     }
 
     pub(crate) fn check_capacity(

@@ -17,6 +17,8 @@ use nacp_jobs::io::Io;
 use nacp_jobs::owner::controls::Operator;
 use nacp_jobs::owner::keyed::Keyed;
 use nacp_jobs::wire::Locate;
+use nacp_jobs::wire::relay::RELAY;
+use nacp_jobs::{failure, service};
 use nacp_link::{JobAction, Requested};
 use nacp_proto::AppId;
 
@@ -28,7 +30,14 @@ pub(crate) use control::Command;
 impl Hub {
     /// Handles an event request. Returns `false`, without responding, if it is not for one of the hub's names.
     pub(crate) fn handle_job_request(&mut self, io: &mut Io, request: &Requested) -> bool {
-        if !Keyed::name_of(request).is_some_and(|name| self.ledger.catalog().has_name(&name)) {
+        let name = Keyed::name_of(request);
+        if request.target.as_deref() == Some(RELAY) {
+            let prefix = name.as_deref().and_then(service::split);
+            if !prefix.is_some_and(|(prefix, _)| service::is_replica(io, &request.from, prefix)) {
+                io.respond(&request.running, failure::forbidden());
+                return true;
+            }
+        } else if !name.is_some_and(|name| self.ledger.catalog().has_name(&name)) {
             return false;
         }
         if !self.ledger.is_closed() {

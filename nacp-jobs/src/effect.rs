@@ -166,7 +166,7 @@ pub struct Start {
     pub mailbox: Mailbox,
     /// The value with which that caller was admitted. `None` for a restored job, and for a hub's.
     pub policy_value: Option<PolicyValue>,
-    /// The verified user whose job it is. `None` for a hub's job.
+    /// The verified user whose job it is. `None` for a hub's job, unless it was submitted to this app's service.
     pub user: Option<UserId>,
     /// Internal to this workspace.
     #[doc(hidden)]

@@ -7,6 +7,7 @@ mod holding;
 mod http;
 mod hub;
 mod lazy;
+mod relay;
 mod requests;
 mod reserved;
 mod routing;
@@ -30,6 +31,8 @@ use crate::hub::HubInputs;
 use crate::ids::{HandlerId, RunId, StreamOwner};
 use crate::io::Io;
 use crate::owner::controls::Operator;
+use crate::relay::Relay;
+use crate::service;
 use crate::stream::Streams;
 use crate::wire::Control;
 use crate::wire::status::{Health, JobInfo};
@@ -52,6 +55,8 @@ pub struct Endpoint {
     io: Io,
     worker: Lazy<Worker>,
     hub: Option<Box<dyn HubInputs>>,
+    /// Set if the keyed jobs are at a hub.
+    relay: Option<Box<Relay>>,
     /// Created for the first job that this app submits.
     caller: Option<Box<Caller>>,
     /// Created for the first call that names no worker.
@@ -77,14 +82,18 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
+    /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970. If the node has an alias at an app, that is the hub
+    /// which keeps its keyed jobs.
     pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
         node.calling().report_evidence();
         node.users_mut().tag_users(users::tag);
         let (limits, window) = (config.clone(), config.stream_window);
+        let mut io = Io::new(node, now);
+        service::declare(&mut io);
         Self {
-            feed: node.is_gateway().then(|| Box::new(Feed::new(unix))),
-            io: Io::new(node, now),
+            feed: io.node.is_gateway().then(|| Box::new(Feed::new(unix))),
+            relay: Relay::new(&io, &config).map(Box::new),
+            io,
             worker: lazy(move || Worker::new(limits, now, unix)),
             hub: None,
             streams: lazy(move || Streams::new(window)),
@@ -392,6 +401,7 @@ impl Endpoint {
         self.touch(now);
         self.worker.revise_rights(&mut self.io);
         self.with_hub(|hub, io| hub.revise_rights(io));
+        self.with_relay(Relay::revise_rights);
         if let Some(feed) = &mut self.feed {
             feed.revise_rights(&mut self.io);
         }

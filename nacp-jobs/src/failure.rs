@@ -3,7 +3,7 @@
 mod status;
 
 use nacp_link::{Answer, Node, User};
-use nacp_proto::{Payload, Text};
+use nacp_proto::{Outcome, Payload, Text};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const FAILED: &str = "processor-failed";
@@ -73,6 +73,8 @@ impl Failure {
     pub const PERMANENT: &str = "permanent";
     /// The worker accepted the job earlier and no longer has it.
     pub const EXPIRED: &str = "expired";
+    /// An app with the worker's name has accepted the job, and this one has no record of it.
+    pub const UNKNOWN_HERE: &str = "unknown-here";
     /// The job is stored, but does not run until an operator or another release intervenes.
     pub const QUARANTINED: &str = "quarantined";
     /// A hub has lost the job's worker too many times.
@@ -204,7 +206,7 @@ impl Failure {
 pub enum FailureClass {
     /// There is no such handler or job.
     NotFound,
-    /// The worker no longer has a job that it accepted.
+    /// The worker does not have a job that was accepted under its name.
     Expired,
     /// The request was refused, or its response could not be sent.
     Refused,
@@ -222,7 +224,7 @@ impl FailureClass {
         match why {
             Some(FAILED) => match Failure::read(payload).kind.as_deref() {
                 Some(Failure::NOT_FOUND) => Self::NotFound,
-                Some(Failure::EXPIRED) => Self::Expired,
+                Some(Failure::EXPIRED | Failure::UNKNOWN_HERE) => Self::Expired,
                 Some(Failure::PANICKED) => Self::Panicked,
                 Some(Failure::ABORTED) => Self::Aborted,
                 _ => Self::Failed,
@@ -231,6 +233,14 @@ impl FailureClass {
             Some(REJECTED | "key-in-use" | "limit-reached" | "forbidden") => Self::Refused,
             _ => Self::Failed,
         }
+    }
+}
+
+/// Returns the answer that a response has brought.
+pub(crate) fn answer_of(outcome: &Outcome, payload: Payload) -> Answer {
+    match outcome {
+        Outcome::Ok => Answer::ok(payload),
+        Outcome::NotOk { why } => Answer::not_ok(why.clone().unwrap_or_default(), payload),
     }
 }
 
@@ -353,6 +363,11 @@ pub fn invalid(error: String) -> Answer {
 pub fn expired() -> Answer {
     let error = "the worker no longer has this job: its outcome has expired or been evicted, or its store was replaced";
     Failure::new(error).of_kind(Failure::EXPIRED).failed()
+}
+
+pub(crate) fn unknown_here() -> Answer {
+    let error = "this server has no record of the job, and its outcome cannot have expired: another server of the same name may have it, or the store was replaced";
+    Failure::new(error).of_kind(Failure::UNKNOWN_HERE).failed()
 }
 
 pub(crate) fn evicted() -> Answer {

@@ -4,6 +4,7 @@
 
 mod exchange;
 pub mod json;
+mod listing;
 mod problem;
 pub mod query;
 mod visitor;
@@ -153,6 +154,9 @@ pub(crate) enum Action {
     Join(Text),
     /// Joins a job until its abort is committed.
     AwaitAbort(Text),
+    /// The same, and sends the abort once it has joined.
+    Abort(Text),
+    List,
 }
 
 /// Where a request has its argument.
@@ -195,8 +199,6 @@ pub enum Update {
     Item(Payload),
     /// Its input takes one more [write](Visitor::write).
     Writable,
-    /// The client has waited long enough for a job that it has not submitted, and gets its state instead.
-    Unfinished,
     /// The response, and whether an earlier request has started the job.
     End(Result<Reply, Problem>, bool),
 }

@@ -65,6 +65,10 @@ pub enum Purpose {
     /// A checkpoint or log text on its way to a hub.
     AttemptReport(JobId),
     Hub(Erased),
+    /// A client's signal on its way to this replica's hub.
+    RelayedSignal(CallId),
+    /// A call of this replica to its hub.
+    RelayQuery,
     Segment(AppId),
     /// An item of output for a caller without streams.
     StreamPart(RunId),

@@ -28,6 +28,9 @@ pub mod membership;
 #[doc(hidden)]
 #[expect(clippy::exhaustive_enums, reason = "only `nacp-hub` sees them")]
 pub mod owner;
+mod relay;
+#[doc(hidden)]
+pub mod service;
 mod stream;
 pub mod wire;
 mod worker;

@@ -9,6 +9,8 @@ mod hub;
 #[doc(hidden)]
 pub mod options;
 #[doc(hidden)]
+pub mod relay;
+#[doc(hidden)]
 pub mod status;
 
 use std::num::NonZeroU16;
@@ -84,10 +86,27 @@ pub(crate) const HEARTBEAT: &str = "NApp.heartbeat";
 pub(crate) const PARTS: &str = "nacp-parts";
 pub(crate) const OPTIONAL: &str = "optional";
 
+/// With this header, an HTTP client's join is opened again by that client, so a drain need not wait for it.
+pub(crate) const REOPENS: &str = "nacp-reopens";
+
 /// The abilities that an endpoint serves itself.
-pub const RESERVED: [&str; 15] = [
-    ENQUEUE, HISTORY, LOG, RETRY, QUEUES, LEASE, REPORT, JOBS, STEER, HEALTH, LOCATE, SUPERSEDE,
-    DECLARE, MEMBERS, LINKS,
+pub const RESERVED: [&str; 16] = [
+    relay::RELAYED,
+    ENQUEUE,
+    HISTORY,
+    LOG,
+    RETRY,
+    QUEUES,
+    LEASE,
+    REPORT,
+    JOBS,
+    STEER,
+    HEALTH,
+    LOCATE,
+    SUPERSEDE,
+    DECLARE,
+    MEMBERS,
+    LINKS,
 ];
 
 /// Further abilities that an endpoint serves itself.
@@ -115,6 +134,11 @@ pub fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
 #[doc(hidden)]
 pub fn detached(payload: &Payload) -> Payload {
     Payload::from_received(payload.as_cbor().to_vec()).unwrap_or_else(|_| payload.clone())
+}
+
+/// Returns whether a payload may be a small slice of a larger receive buffer. Larger payloads have a buffer of their own.
+pub(crate) fn may_pin_buffer(payload: &Payload) -> bool {
+    payload.len() < 64 << 10
 }
 
 /// The payload of `NApp.heartbeat`.
@@ -175,18 +199,22 @@ pub enum Mode {
     Retry,
     Resume,
     Abort,
-    /// Only a visit sends this, and only to its own node.
+    /// Only a visit sends this, to its own node, which may relay it.
     Once,
 }
 
 /// The first element of the payload of `NApp.resubmit`.
 #[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Resubmit {
     pub(crate) name: Text,
     pub(crate) mode: Mode,
     pub(crate) id: MessageId,
     #[serde(default)]
     pub(crate) retry: u32,
+    /// The time since the caller has submitted the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) age_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -46,6 +46,7 @@ use crate::io::Io;
 use crate::owner::clock::WallClock;
 use crate::owner::controls::{Controls, Operator};
 use crate::owner::readers::Readers;
+use crate::owner::unread::UnreadInput;
 use hubs::Hubs;
 pub(crate) use inputs::Deletion;
 use job::Job;
@@ -74,6 +75,7 @@ pub(crate) struct Worker {
     runs: Runs,
     readers: Readers,
     controls: Controls,
+    unread: UnreadInput,
     hubs: Hubs,
     /// Whether the store had jobs in [earlier scopes](crate::owner::scope).
     has_earlier_scopes: bool,
@@ -95,6 +97,7 @@ impl Worker {
             runs: Runs::default(),
             readers: Readers::default(),
             controls: Controls::default(),
+            unread: UnreadInput::default(),
             hubs: Hubs::default(),
             has_earlier_scopes: false,
             outcomes: Outcomes::new(&config, now),
@@ -110,6 +113,10 @@ impl Worker {
     /// Returns whether it has a job or an outcome, which a dispatcher would run again if it could not ask.
     pub(crate) fn has_work(&self) -> bool {
         !self.jobs.is_empty() || !self.outcomes.is_empty()
+    }
+
+    pub(crate) const fn has_store(&self) -> bool {
+        self.store.is_open()
     }
 
     pub(crate) fn delays_drain(&self, io: &Io) -> bool {

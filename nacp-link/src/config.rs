@@ -4,6 +4,7 @@ use std::time::Duration;
 use nacp_proto::{AppId, Decl};
 use thiserror::Error;
 
+use crate::alias::{self, Alias};
 use crate::{Rights, User, Wish, rights};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
@@ -118,13 +119,14 @@ macro_rules! options {
             pub(crate) longest_backoff: Duration,
             pub(crate) compress: bool,
             pub(crate) is_id_generated: bool,
+            pub(crate) alias: Option<Alias>,
             $(pub(crate) $name: $type,)+
         }
 
         impl Config {
             /// The defaults of the specification, for the node named `app_id`.
             pub fn new(app_id: AppId) -> Self {
-                Self { app_id, memory_max: None, longest_backoff: Duration::ZERO, compress: false, is_id_generated: false, $($name: $default,)+ }
+                Self { app_id, memory_max: None, longest_backoff: Duration::ZERO, compress: false, is_id_generated: false, alias: None, $($name: $default,)+ }
             }
 
             /// Changes the node's name.
@@ -226,6 +228,24 @@ impl Config {
     /// The node's own AppId.
     pub const fn app_id(&self) -> &AppId {
         &self.app_id
+    }
+
+    /// Has the node register with one app under another id. That app is then never reached through a gateway.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn alias(mut self, alias: Alias) -> Self {
+        self.alias = Some(alias);
+        self
+    }
+
+    /// Returns the id under which an app knows the node.
+    #[inline]
+    pub(crate) fn id_at(&self, app: &AppId) -> &AppId {
+        alias::id_at(&self.app_id, self.alias.as_ref(), app)
+    }
+
+    pub(crate) fn has_alias_at(&self, app: &AppId) -> bool {
+        self.alias.as_ref().is_some_and(|it| it.at == *app)
     }
 
     /// Returns the [`heartbeat_interval`](Self::heartbeat_interval).

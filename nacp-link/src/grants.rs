@@ -93,6 +93,9 @@ impl Allowed {
 
     /// Allows the app to receive a hub's jobs of this name, and `run_any` and `request_any` requests for it.
     ///
+    /// With its own prefix as the name, such as `api/*`, the app may keep the jobs of the service `api` at this hub. `*` does not
+    /// include that.
+    ///
     /// After changing it for a connected app, call `revise_rights`.
     pub fn offer(mut self, name: impl Into<String>) -> Self {
         self.offers.push(name.into());
@@ -184,6 +187,12 @@ impl Rights for Grants {
         let granted = self.read();
         let allowed = granted.of(app);
         Some(allowed.is_everything || has(&allowed.offers, name))
+    }
+
+    fn allow_replica(&self, app: &AppId, prefix: &str) -> Option<bool> {
+        let granted = self.read();
+        let allowed = granted.of(app);
+        Some(allowed.is_everything || allowed.offers.iter().any(|known| known == prefix))
     }
 
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {

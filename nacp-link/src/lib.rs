@@ -102,6 +102,7 @@
 //! - [`respond`](Node::respond) to each [`Event::Request`], even if its handler panics.
 #![warn(missing_docs)]
 
+mod alias;
 mod answer;
 mod arena;
 mod change;

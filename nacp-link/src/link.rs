@@ -462,7 +462,7 @@ impl Link {
 
     /// Returns whether nothing depends on the link. A visit's client may still be sending or reading.
     pub(crate) fn is_idle(&self) -> bool {
-        self.cx.visits.is_none_or(|open| open == 0)
+        !self.is_visited()
             && self.calls.is_empty()
             && self.outbound.len() == 0
             && self.inbound.is_empty()

@@ -103,6 +103,8 @@ pub struct Node {
     config: Arc<Config>,
     /// The declarations of `config` as a register carries them.
     brief_decl: Decl,
+    /// What it declares under its alias.
+    alias_decl: Decl,
     instance: Instance,
     out: Out,
     /// Boxed, so that spare capacity costs little.

@@ -17,6 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use serde::Serialize;
 
+use crate::alias::Alias;
 use crate::arena::Arena;
 use crate::ids::LinkKey;
 use crate::info::Totals;
@@ -35,6 +36,7 @@ const CONTROL_BUFFER: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct Out {
     app: AppId,
+    pub(crate) alias: Option<Alias>,
     /// The time of the input or command that is handled.
     now: Instant,
     random: ChaCha8Rng,
@@ -88,6 +90,7 @@ impl Out {
         let heartbeat = Payload::new(&Heartbeat { from: &app });
         Self {
             app,
+            alias: None,
             heartbeat: heartbeat.unwrap_or_default(),
             now: epoch.0,
             random: ChaCha8Rng::from_seed(seed),

@@ -29,6 +29,14 @@ pub trait Rights: Send + Sync {
         None
     }
 
+    /// Returns whether an app under a prefix such as `api/*` is a replica of the service `api`, which keeps its jobs at this hub. It
+    /// then queues jobs for any of that service's users, reads them and runs them.
+    ///
+    /// The default, `None`, allows it to local apps.
+    fn allow_replica(&self, _app: &AppId, _prefix: &str) -> Option<bool> {
+        None
+    }
+
     /// Returns whether an app may start, watch or control one particular job. Starting also requires [`Wish::Run`].
     ///
     /// With the default, `None`, [`Wish::Run`] allows all three for the user's own jobs, and [`Wish::Steer`] allows
@@ -99,7 +107,7 @@ impl<'a> JobAccess<'a> {
 }
 
 /// Abilities that every app may call.
-const OPEN: [&str; 24] = [
+const OPEN: [&str; 25] = [
     "NApp.add",
     "NApp.batches",
     "NApp.declare",
@@ -116,6 +124,7 @@ const OPEN: [&str; 24] = [
     "NApp.part",
     "NApp.pause",
     "NApp.queues",
+    "NApp.relayed",
     "NApp.report",
     "NApp.results",
     "NApp.retry",
@@ -169,7 +178,7 @@ impl<'a> Wish<'a> {
             RequestKind::Event
                 if matches!(
                     target,
-                    "NApp.join" | "NApp.resubmit" | "NApp.submit" | OPEN_STREAMS
+                    "NApp.join" | "NApp.relay" | "NApp.resubmit" | "NApp.submit" | OPEN_STREAMS
                 ) =>
             {
                 None

@@ -64,16 +64,16 @@ impl Driver {
 }
 
 impl Visit {
-    /// Decides how to serve the request, before its body is read. It leaves any earlier request.
-    pub fn plan(&mut self, head: &Head) -> Result<Plan, Problem> {
-        self.leave();
+    /// Decides how to serve the request, before its body is read.
+    pub fn plan(&self, head: &Head) -> Result<Plan, Problem> {
         let Seat { driver, link, .. } = &*self.seat;
         driver.drive(|state, now| {
             // Its user and its rights end with the link.
             if !state.node().visits().is_visited(link.peer) {
                 return Err(Problem::lost(true));
             }
-            let signatures = state.handlers.signatures(&head.name);
+            let job = state.endpoint.handler_id(&head.name);
+            let signatures = state.handlers.signatures(&head.name, job);
             state.endpoint.plan_visit(now, &link.app, head, signatures)
         })
     }
@@ -260,14 +260,6 @@ impl Visit {
         self.request.as_ref().is_none_or(is_repeatable)
     }
 
-    fn leave(&mut self) {
-        self.with_client(|client, request| {
-            client.wakers.remove(request);
-            client.visitor.leave(request);
-        });
-        self.request = None;
-    }
-
     fn with_client<R>(&self, input: impl FnOnce(&mut Client, &MessageId) -> R) -> Option<R> {
         let (Seat { driver, link, .. }, request) = (&*self.seat, self.request.as_ref()?);
         Some(link::with_client(driver, link, |client| {
@@ -283,7 +275,10 @@ impl Visit {
 
 impl Drop for Visit {
     fn drop(&mut self) {
-        self.leave();
+        self.with_client(|client, request| {
+            client.wakers.remove(request);
+            client.visitor.leave(request);
+        });
     }
 }
 

@@ -42,12 +42,12 @@ pub(crate) enum Party {
 }
 
 impl Party {
-    /// `terms` is `None` without a policy.
-    pub(crate) fn of(app: &AppId, source: Source, is_local: bool, terms: Option<&Terms>) -> Self {
-        match terms.map(|terms| (terms.principal.clone(), terms)) {
-            Some((Some(principal), terms)) => Self::Principal(principal, terms.owner.clone()),
-            Some((None, terms)) if terms.role == Role::Verified => Self::Request(app.clone()),
-            _ => Self::Source(source, terms.map(|terms| terms.role), is_local),
+    /// Returns the party of a request that a policy has admitted.
+    pub(crate) fn of(app: &AppId, source: Source, is_local: bool, terms: &Terms) -> Self {
+        match terms.principal.clone() {
+            Some(principal) => Self::Principal(principal, terms.owner.clone()),
+            None if terms.role == Role::Verified => Self::Request(app.clone()),
+            None => Self::Source(source, Some(terms.role), is_local),
         }
     }
 }

@@ -132,7 +132,8 @@ impl From<RequestError> for Failure {
             RequestError::NotFound(_) => "NotFound",
             RequestError::Refused(_) => "Refused",
             RequestError::Aborted(_) => "Aborted",
-            RequestError::Expired(_) => "Expired",
+            // Its reason and its message tell the two apart.
+            RequestError::Expired(_) | RequestError::UnknownHere(_) => "Expired",
             _ => "Failed",
         };
         let reason = kind.as_deref().or(error.why());

@@ -95,7 +95,7 @@ async fn serve(
     let (remote, driver) = (remote_of(&request), route.app.driver());
     let checked = route.check_without_upgrade(&request, remote);
     let checked = checked.map_err(|why| Problem::new(403, "forbidden", why.to_string()))?;
-    let mut head = request::head(path, &request)?;
+    let head = request::head(path, &request)?;
     let headers = request.headers();
     // This status stops an `EventSource` (HTML, section 9.2.3).
     if (headers.get(request::LAST_EVENT_ID)).is_some_and(|id| id == events::LAST_ID) {
@@ -105,7 +105,7 @@ async fn serve(
     let checked = checked.remote(Some(route.remote_or_shared(remote)));
     let mut visit = (driver.visit(checked.without_upgrade(tokio::io::empty()))).await?;
 
-    let (outcome, is_replayed) = match run(&mut visit, &mut head, headers, body).await {
+    let (outcome, is_replayed) = match run(&mut visit, &head, headers, body).await {
         Ok(Served::Whole(outcome, is_replayed)) => (outcome, is_replayed),
         Ok(Served::Growing(form)) => match events::respond(form, visit).await {
             Ok(response) => return Ok(response),
@@ -141,31 +141,28 @@ enum Served {
 
 async fn run(
     visit: &mut Visit,
-    head: &mut Head,
-    mut headers: Headers,
+    head: &Head,
+    headers: Headers,
     RequestBody { body, is_sent }: &mut RequestBody,
 ) -> Result<Served, Problem> {
+    let errand = match visit.plan(head)? {
+        Plan::Send(errand) => errand,
+        Plan::Reply(reply) => return Ok(Served::Whole(Ok(reply), false)),
+        Plan::Failure(failure) => return Ok(Served::Whole(failure.into_reply(), false)),
+    };
+    let (form, announced) = (errand.form, HttpBody::size_hint(body).lower());
+    let broken = |why| Problem::malformed(format!("cannot read the body: {why}"));
+    let body = body.inspect_ok(|_| *is_sent = true).map_err(broken);
+    let mut update = visit
+        .send(errand, (&head.query, headers), announced, body)
+        .await?;
     loop {
-        let errand = match visit.plan(head)? {
-            Plan::Send(errand) => errand,
-            Plan::Reply(reply) => return Ok(Served::Whole(Ok(reply), false)),
-            Plan::Failure(failure) => return Ok(Served::Whole(failure.into_reply(), false)),
-        };
-        let (form, announced) = (errand.form, HttpBody::size_hint(body).lower());
-        let broken = |why| Problem::malformed(format!("cannot read the body: {why}"));
-        let (given, body) = (
-            (&*head.query, take(&mut headers)),
-            (&mut *body).inspect_ok(|_| *is_sent = true).map_err(broken),
-        );
-        let update = match visit.send(errand, given, announced, body).await? {
-            Some(end) => end,
-            None if form == Form::Document => visit.next().await,
-            None => return Ok(Served::Growing(form)),
-        };
-        if let Update::End(outcome, is_replayed) = update {
-            return Ok(Served::Whole(outcome, is_replayed));
+        match update {
+            Some(Update::End(outcome, is_replayed)) => {
+                return Ok(Served::Whole(outcome, is_replayed));
+            }
+            _ if form == Form::Document => update = Some(visit.next().await),
+            _ => return Ok(Served::Growing(form)),
         }
-        // A poll has waited long enough.
-        head.wait = None;
     }
 }

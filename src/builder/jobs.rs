@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Builder;
+use super::{Builder, StartError};
+use crate::connection::{Target, TargetError};
 use crate::store::JobStorage;
 
 /// # Jobs
@@ -16,6 +17,29 @@ impl Builder {
     pub fn jobs(mut self, storage: impl JobStorage) -> Self {
         self.options.storage = Some(Arc::new(storage));
         self.restore = Some(nacp_runtime::Driver::restore);
+        self
+    }
+
+    /// Keeps the keyed jobs at a hub, such as `hub@tls://queue.internal:7420`, so that every replica of this app serves every job.
+    ///
+    /// The hub stores the jobs and gives each to one of the replicas. Handlers and clients are the same as with [`jobs`](Self::jobs).
+    /// Calls, streams and jobs without a key stay in this process, and work while the hub is down.
+    ///
+    /// The app dials the hub in the background until it terminates, with this builder's credential and TLS. The hub knows a replica of
+    /// `api` by a [generated id](crate::NApp::builder) under `api/*`, and must grant it `offer = ["api/*"]`. The hub's options decide how
+    /// long outcomes are retained.
+    ///
+    /// With `jobs` as well, the keys in that store stay there until they expire, and all others go to the hub.
+    #[doc(alias("replicas", "cluster"))]
+    pub fn jobs_at<T>(mut self, hub: T) -> Self
+    where
+        T: TryInto<Target>,
+        T::Error: Into<TargetError>,
+    {
+        match hub.try_into() {
+            Ok(hub) => self.jobs_at = Some(hub),
+            Err(error) => return self.fail(StartError::Hub(error.into().into())),
+        }
         self
     }
 

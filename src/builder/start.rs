@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
+use nacp_link::internal::Alias;
 use nacp_link::{Admittance, Config, ConfigError, Node};
 use nacp_proto::{AppId, AppIdError, Entry, PayloadError};
 use nacp_runtime::{Driver, ReservedId, cooperate, now, wall_clock};
@@ -12,10 +13,10 @@ use nacp_transport_tcp::Options;
 use thiserror::Error;
 
 use super::Builder;
-use crate::NApp;
-use crate::connection::{Listener, Transport, TransportError};
+use crate::connection::{Listener, Target, Transport, TransportError};
 use crate::serving::{DuplicateHandler, InvalidHandlers, MisplacedOption};
 use crate::store::StorageError;
+use crate::{ConnectError, NApp};
 
 /// An error returned by [`Builder::start`].
 #[derive(Debug, Error)]
@@ -64,6 +65,12 @@ pub enum StartError {
     /// The job store could not be read.
     #[error("cannot load the stored jobs: {0}")]
     Jobs(StorageError),
+    /// The target of [`jobs_at`](Builder::jobs_at) is invalid.
+    #[error("cannot keep the jobs at this hub: {0}")]
+    Hub(ConnectError),
+    /// The target of [`jobs_at`](Builder::jobs_at) has no app id, or that of this app.
+    #[error("`jobs_at` needs the name of another app, as in `hub@tls://HOST:PORT`")]
+    UnnamedHub,
     /// A schedule of the hub is invalid.
     #[cfg(feature = "hub")]
     #[error(transparent)]
@@ -116,6 +123,12 @@ impl Builder {
         #[cfg(feature = "hub")]
         let owner = config.app_id().clone();
         let (config, name) = reserve_name(config.decl(decl), self.names.as_deref())?;
+        let (config, alias) = reserve_alias(
+            config,
+            name.is_some(),
+            self.jobs_at.as_ref(),
+            self.names.as_deref(),
+        )?;
         let mut options = self.options;
         let config = complete(config, &mut options, self.max_message_bytes);
 
@@ -140,7 +153,7 @@ impl Builder {
             options.on_accept = Some(Box::new(move |channel| channel.behind_proxies(&trusted)));
         }
         options.set_listeners(&listeners);
-        options.guard = Some(Box::new(name));
+        options.guard = Some(Box::new((name, alias)));
         let driver = Driver::start(endpoint, handlers, options);
         let napp = NApp::new(Arc::clone(&driver));
         if let Some(restore) = self.restore {
@@ -149,6 +162,12 @@ impl Builder {
         #[cfg(feature = "hub")]
         if let Some(index) = index {
             driver.start_hub(index);
+        }
+        if let Some(hub) = self.jobs_at
+            && let Err(error) = napp.connect(hub).forever()
+        {
+            driver.terminate_now();
+            return Err(StartError::Hub(error));
         }
         for listener in listeners {
             driver.accept_from(listener);
@@ -177,6 +196,27 @@ fn reserve_name(
     }
     let name = ReservedId::new(&kind, folder).map_err(|why| StartError::Name { kind, why })?;
     Ok((config.generated(name.app.clone()), Some(name)))
+}
+
+/// Gives a replica the id by which its hub knows it. One that was generated already serves as that.
+fn reserve_alias(
+    config: Config,
+    is_generated: bool,
+    hub: Option<&Target>,
+    folder: Option<&Path>,
+) -> Result<(Config, Option<ReservedId>), StartError> {
+    let (Some(hub), own) = (hub, config.app_id().clone()) else {
+        return Ok((config, None));
+    };
+    let at = hub.app().filter(|it| **it != own).cloned();
+    let at = at.ok_or(StartError::UnnamedHub)?;
+    if is_generated {
+        return Ok((config.alias(Alias { at, id: own }), None));
+    }
+    let kind = AppId::new(format!("{}/*", own.as_str()))?;
+    let name = ReservedId::new(&kind, folder).map_err(|why| StartError::Name { kind, why })?;
+    let id = name.app.clone();
+    Ok((config.alias(Alias { at, id }), Some(name)))
 }
 
 /// Gives the link's options and the driver's what each implies for the other.

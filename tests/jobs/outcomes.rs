@@ -65,7 +65,7 @@ async fn a_caller_only_joins_once_a_store_has_accepted(cluster: &mut Cluster) ->
     cluster.crash("a").await;
     cluster.disk("a").state().entries.clear();
     cluster.worker("a").await;
-    assert_fails!(result(job).await, Expired);
+    assert_fails!(result(job).await, UnknownHere);
     assert_eq!(cluster.runs.started(), [1]);
     Ok(())
 }

@@ -7,6 +7,7 @@ mod events;
 mod jobs;
 mod limits;
 mod openapi;
+mod replicas;
 mod streams;
 mod users;
 

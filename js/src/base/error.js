@@ -38,6 +38,7 @@ export const NOT_ADMITTED = new Set([...LASTING, "limit-reached"]);
 /** Payloads of `processor-failed` for a keyed job that no handler answers. */
 export const ABORTED = Object.freeze({ error: "the job was aborted", kind: "aborted" });
 export const EXPIRED = Object.freeze({ error: "the worker no longer retains the outcome of the job", kind: "expired" });
+export const UNKNOWN_HERE = Object.freeze({ error: "this server has no record of the job: another of its name may have it", kind: "unknown-here" });
 export const EVICTED = Object.freeze({ error: "an earlier job with this key, perhaps with another argument, had its result evicted: delete the key to start one", kind: "expired" });
 
 /** The payload of `processor-failed` for an attempt that its hub has stopped. */
@@ -181,7 +182,7 @@ export function responseError(reason, payload, target) {
  * @param {RequestError} error
  */
 export function noteEarlierAttempt(error) {
-  const isOutcome = error.reason === "processor-failed" && error.kind !== "not-found" && error.kind !== "expired";
+  const isOutcome = error.reason === "processor-failed" && !["not-found", "expired", "unknown-here"].includes(error.kind);
   if (!isOutcome && !error.mayHaveRun) Object.assign(error, { mayHaveRun: true, message: withDoubt(error.message, error.reason) });
   return error;
 }

@@ -233,12 +233,13 @@ export class Job extends Stream {
       return this.#received(result);
     } catch (error) {
       convertValue(error, this.#options.convert);
-      const isUnknown = !this.#hasOutcome && error.kind === (target === "NApp.join" ? "not-found" : "expired");
+      const isUnknown = !this.#hasOutcome && (target === "NApp.join" ? ["not-found"] : ["expired", "unknown-here"]).includes(error.kind);
       // To a resubmission, `expired` means that the job has succeeded, and so was not aborted.
       if (isUnknown && mode === "abort" && this.#isJoin) throw new RequestError("processor-failed", ABORTED);
       if (!isUnknown || mode !== "join") throw scheduling && !this.#hasOutcome && !this.#isConfirmed ? explainRefusal(error) : error;
       // The link may have replayed the request to a worker that restarted without a store.
-      throw this.#submission.mode(this.#link.peer) === "join" ? new RequestError("processor-failed", EXPIRED) : new RequestError("session-lost");
+      if (this.#submission.mode(this.#link.peer) !== "join") throw new RequestError("session-lost");
+      throw error.kind === "unknown-here" ? error : new RequestError("processor-failed", EXPIRED);
     }
   }
 

@@ -24,6 +24,7 @@ export class Submission {
   isStored = false;
   /** @type {string | undefined} The worker instance that accepted the job. */
   #acceptedBy;
+  #since = Date.now();
 
   /**
    * @param {Worker} worker
@@ -67,6 +68,8 @@ export class Submission {
     const mode = this.mode(worker);
     const mark = mode && { mode, id: this.id, retry: 0 };
     if (options) return { target: "NApp.submit", payload: [{ name, options, ...mark }, argument] };
-    return mode ? { target: "NApp.resubmit", payload: [{ name, ...mark }, argument] } : { target: name, payload: argument };
+    // By the wall clock, which also runs while the device sleeps.
+    const age = mode === "join" && { ageMs: Math.max(0, Date.now() - this.#since) };
+    return mode ? { target: "NApp.resubmit", payload: [{ name, ...mark, ...age }, argument] } : { target: name, payload: argument };
   }
 }

@@ -96,7 +96,7 @@ const PAYLOADS = {
     nextPart: isCount,
     probeMs: isCount,
   }),
-  "NApp.resubmit": schema({ name: isString, mode: oneOf("join", "reattach", "retry", "resume", "abort"), id: isId }, { retry: isCount }),
+  "NApp.resubmit": schema({ name: isString, mode: oneOf("join", "reattach", "retry", "resume", "abort"), id: isId }, { retry: isCount, ageMs: isCount }),
   "NApp.locate": schema({ name: isString, keys: (keys) => Array.isArray(keys) && keys.length <= PROTOCOL.maxLocatedKeys && keys.every(isKey) }),
   "NApp.attempt": schema({ name: isString, number: isCount }, { key: isString, parts: isCount }),
   "NApp.lease": schema({ leaseMs: isCount }, { release: isKeys, stop: isKeys, list: isBoolean }),

@@ -5,7 +5,7 @@ import { Attempts } from "./attempts.js";
 import { wellFormed } from "../wire/cbor.js";
 import { Declaration } from "./declaration.js";
 import { digest } from "./digest.js";
-import { ABORTED, DEADLINE_EXCEEDED, DRAINING, EVICTED, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
+import { ABORTED, DEADLINE_EXCEEDED, DRAINING, EVICTED, EXPIRED, UNKNOWN_HERE, UNSUPPORTED, failure, unsupportedStreams } from "../base/error.js";
 import { describe, isInternal } from "./failure.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "../base/limits.js";
@@ -203,11 +203,11 @@ export class Handlers {
     }
     if (link.isHub && this.#attempts.join(link, request)) return;
     if (request.target === "NApp.attempt") return this.#startAttempt(link, request);
-    const { name, mode, submission, argument } = parseKeyed(request) ?? {};
+    const { name, mode, age, submission, argument } = parseKeyed(request) ?? {};
     if (!mode) return link.refuse(id, { kind, reason: "malformed" });
     const handler = this.#handler(link, request, name);
     if (!handler) return;
-    const keyed = { scope: scopeOf(link.user), name, key, mode, submission, digest: mode === "watch" ? undefined : digest(argument) };
+    const keyed = { scope: scopeOf(link.user), name, key, mode, age, submission, digest: mode === "watch" ? undefined : digest(argument) };
     const job = this.#keyed.get(keyed);
     switch (this.#keyed.decide(keyed)) {
       case "start": {
@@ -239,6 +239,8 @@ export class Handlers {
         return link.respond(id, { kind, isOk: false, whyNotOk: "key-in-use" });
       case "expired":
         return link.respond(id, { ...failure(EXPIRED), kind });
+      case "unknown-here":
+        return link.respond(id, { ...failure(UNKNOWN_HERE), kind });
       case "evicted":
         return link.respond(id, { ...failure(EVICTED), kind });
       case "not-found":
@@ -389,7 +391,7 @@ function parseKeyed({ id, target, payload }) {
   if (target === "NApp.join") return typeof payload === "string" ? { name: payload, mode: "watch" } : undefined;
   if (target !== "NApp.resubmit") return { name: target, mode: "unmarked", submission: `0:${id}`, argument: payload };
   const mark = Array.isArray(payload) && payload.length === 2 ? parsePayload(target, payload[0]) : undefined;
-  return mark && { name: mark.name, mode: mark.mode, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
+  return mark && { name: mark.name, mode: mark.mode, age: mark.ageMs, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
 }
 
 /**

@@ -13,7 +13,7 @@ const MAX_DISCARDED = 16_384;
 const MAX_SUBMISSIONS = 16;
 
 /** @typedef {"unmarked" | "watch" | "join" | "reattach" | "retry" | "resume" | "abort"} Mode `watch` is a request to `NApp.join`. */
-/** @typedef {"start" | "join" | "outcome" | "retain-aborted" | "key-in-use" | "not-found" | "expired" | "evicted"} Decision */
+/** @typedef {"start" | "join" | "outcome" | "retain-aborted" | "key-in-use" | "not-found" | "expired" | "unknown-here" | "evicted"} Decision */
 
 /** @typedef {{ isOk?: boolean, whyNotOk?: string, payload: import("../wire/cbor.js").Encoded }} Outcome A sealed response. */
 
@@ -23,6 +23,7 @@ const MAX_SUBMISSIONS = 16;
  * @property {string} name
  * @property {string} key
  * @property {Mode} mode
+ * @property {number} [age] Milliseconds since the caller has submitted the job.
  * @property {string} [digest] Of the argument; absent for `watch`.
  * @property {string} submission Identifies a caller's first request and its automatic resubmissions.
  */
@@ -152,10 +153,12 @@ export class KeyedJobs {
     const job = this.get(request);
     if (!job && this.#evicted.has(request)) return "evicted";
     const decision = lookUp(job, request);
+    const isDiscarded = () => this.#discarded.has(`${submission}\n${idOf(request)}`);
+    if (decision === "expired" && (request.age ?? Infinity) < RETENTION && !isDiscarded()) return "unknown-here";
     // Behind a gateway, even the first request of a submission can arrive after a later one.
     if (decision === "start") {
       if (job?.submissions.has(submission)) return "outcome";
-      if (this.#discarded.has(`${submission}\n${idOf(request)}`)) return "expired";
+      if (isDiscarded()) return "expired";
     }
     const attaches = mode !== "watch" && (decision === "join" || decision === "outcome");
     if (job && attaches && job.submissions.size < MAX_SUBMISSIONS) job.submissions.add(submission);

@@ -34,7 +34,10 @@ pub(crate) async fn is_needed(node: &NApp, app: &AppId, deadline: Instant) -> bo
 /// A failing store does not: the write may have taken effect.
 pub(crate) fn rules_out_job(error: &RequestError, was_accepted: bool) -> bool {
     if was_accepted {
-        return matches!(error, RequestError::Expired(_));
+        return matches!(
+            error,
+            RequestError::Expired(_) | RequestError::UnknownHere(_)
+        );
     }
     let Some(rejection) = error.rejection() else {
         return error

@@ -142,7 +142,7 @@ impl Job {
             name: job.name,
             key: job.key,
             from: job.from.as_ref().map_or("", AppId::as_str).to_owned(),
-            user: None,
+            user: job.user,
             age_ms: job
                 .submitted_at
                 .map_or(0, |at| record::age(at).as_millis() as u64),

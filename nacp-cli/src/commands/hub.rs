@@ -36,6 +36,8 @@ Beyond loopback, a file admits apps and says which may work on which jobs:
   cron = "0 2 * * *"
   [apps."worker/*"]
   offer = ["train"]
+  [apps."api/*"]                      # the replicas of `api` keep their jobs here
+  offer = ["api/*"]
 
 Options override the keys of the same name. With PostgreSQL, further hubs wait
 as standbys, and a hub that has been replaced exits with code 6. SIGHUP reloads

@@ -197,7 +197,7 @@ mod tests {
         let answers = "no-processor processor-failed processor-rejected unknown-subscription \
             not-exposed bad-target-sub-name key-in-use no-route stream-overflow";
         let kinds = "not-found bad-argument permanent panicked aborted \
-            timed-out worker-lost expired quarantined unsupported dependency-failed";
+            timed-out worker-lost expired unknown-here quarantined unsupported dependency-failed";
         let lists = [faults, registers, answers, kinds].into_iter();
         let mut exist: BTreeSet<String> = lists
             .flat_map(str::split_whitespace)

@@ -75,6 +75,8 @@ impl Rules {
         if admits(&Certificates).await {
             let names = &applicant.proof.certificate;
             app.lookup(|name| names.contains(name).then(|| name.clone()))
+        } else if let Some(prefix) = self.service_of(applicant) {
+            Some(prefix)
         } else if admits(&self.secrets).await {
             self.apps.table(app, |entry| entry.secret_file.is_some())
         } else if admits(&self.users).await {
@@ -82,6 +84,20 @@ impl Rules {
         } else {
             None
         }
+    }
+
+    /// Returns the prefix of a replica that presents its service's certificate, which it also needs for its own listeners.
+    fn service_of(&self, Applicant { app, proof, .. }: &Applicant) -> Option<AppId> {
+        let prefix = app.kind()?;
+        let service = prefix.as_str().strip_suffix("/*")?;
+        let has_certificate = proof.certificate.iter().any(|it| it.as_str() == service);
+        (has_certificate && self.is_replica(app, prefix.as_str())).then_some(prefix)
+    }
+
+    /// This right also queues jobs, so `*` does not give it.
+    fn is_replica(&self, app: &AppId, prefix: &str) -> bool {
+        let offers = self.apps.setting(app, |entry| &entry.offer);
+        offers.map_or(self.is_local, |offers| offers.iter().any(|it| it == prefix))
     }
 
     fn may_control(&self, app: &AppId, job: &str) -> bool {
@@ -169,6 +185,10 @@ impl Rights for Access {
         let rules = self.rules();
         let listed = rules.apps.lists(app, |entry| &entry.offer, name);
         Some(listed.unwrap_or(rules.is_local))
+    }
+
+    fn allow_replica(&self, app: &AppId, prefix: &str) -> Option<bool> {
+        Some(self.rules().is_replica(app, prefix))
     }
 
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {

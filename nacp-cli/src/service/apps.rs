@@ -14,7 +14,7 @@ pub(super) struct Entry {
     pub(super) secret_file: Option<PathBuf>,
     /// The user id of its process, on a Unix socket.
     pub(super) user: Option<u32>,
-    #[serde(deserialize_with = "values::names")]
+    #[serde(deserialize_with = "values::offers")]
     pub(super) offer: Option<Vec<String>>,
     #[serde(deserialize_with = "values::names")]
     pub(super) run: Option<Vec<String>>,
@@ -108,6 +108,12 @@ impl TryFrom<BTreeMap<String, Entry>> for Apps {
             if entry.shared_jobs == Some(true) && !name.ends_with("/*") {
                 return Err(format!(
                     "`shared-jobs` needs a prefix such as `backend/*`, and `{name}` is not one"
+                ));
+            }
+            let mut offers = entry.offer.iter().flatten();
+            if let Some(prefix) = offers.find(|it| it.ends_with("/*") && **it != name) {
+                return Err(format!(
+                    "`offer` of `{name}` takes exact names: `{prefix}` is the right of a service's replicas, under [apps.{prefix:?}]"
                 ));
             }
             if entry.secret_file == Some(PathBuf::new()) {

@@ -255,7 +255,8 @@ impl Config {
         }
         for (app, entry) in &apps.named {
             for name in entry.granted().filter(|name| {
-                self.role == Role::Hub && *name != "*" && !self.hub.jobs.contains_key(*name)
+                // Only the wildcard and the names of services have one.
+                self.role == Role::Hub && !name.contains('*') && !self.hub.jobs.contains_key(*name)
             }) {
                 notes.warning(format_args!(
                     "`{app}` has a permission for `{name}`, which is not a job of this hub; \

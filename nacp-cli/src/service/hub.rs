@@ -128,19 +128,15 @@ impl HubSection {
 
     fn validate(&self) -> Result<(), Failure> {
         self.backups()?;
-        if self.jobs.is_empty() {
-            return Err(Failure::usage("a hub needs at least one job name")
-                .hint("pass --job NAME, or add a table [hub.jobs.NAME]"));
-        }
         let is_invalid = |name: &&String| {
             !(1..=MAX_NAME_BYTES).contains(&name.len())
                 || name.trim() != *name
-                || name.contains('*')
+                || !values::is_exact(name)
                 || name.starts_with("NApp.")
         };
         if let Some(name) = self.jobs.keys().find(is_invalid) {
             return Err(Failure::usage(format!("{name:?} is not a valid job name"))
-                .hint("use 1 to 255 bytes, without `*`, outer spaces or the prefix `NApp.`"));
+                .hint("use 1 to 255 bytes, without outer spaces or the prefix `NApp.`, and with `*` only as in `api/*:export`"));
         }
         if self.lease.is_some_and(|lease| lease < MIN_LEASE) {
             return Err(Failure::usage(format!(

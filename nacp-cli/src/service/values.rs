@@ -49,7 +49,7 @@ pub(super) fn strings<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<String
 
 fn list<'de, D: Deserializer<'de>, T, E: Display>(
     source: D,
-    parse: fn(&str) -> Result<T, E>,
+    parse: impl Fn(&str) -> Result<T, E>,
 ) -> Result<Vec<T>, D::Error> {
     let items = strings(source)?.into_iter();
     items
@@ -103,10 +103,29 @@ pub(super) fn origins<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<String
     })
 }
 
+/// Returns whether a name has no `*`, except as in a service's job `api/*:export`.
+pub(super) fn is_exact(name: &str) -> bool {
+    !name.replacen("/*:", "", 1).contains('*')
+}
+
 /// A list of job or ability names. `train*` is refused because it would silently match nothing.
 pub(super) fn names<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Vec<String>>, D::Error> {
+    permissions(source, is_exact)
+}
+
+/// As [`names`], which may also be the prefixes of services.
+pub(super) fn offers<'de, D: Deserializer<'de>>(
+    source: D,
+) -> Result<Option<Vec<String>>, D::Error> {
+    permissions(source, |text| is_exact(text) || text.ends_with("/*"))
+}
+
+fn permissions<'de, D: Deserializer<'de>>(
+    source: D,
+    is_valid: fn(&str) -> bool,
+) -> Result<Option<Vec<String>>, D::Error> {
     let names = list(source, |text| {
-        (text == "*" || !text.contains('*'))
+        (text == "*" || is_valid(text))
             .then(|| text.to_owned())
             .ok_or("expected exact names, or `*` for all")
     });

@@ -73,6 +73,8 @@ fn invalid_and_ineffective_settings_are_rejected() {
         ("apps.a.secret-file = 'empty'", 8, "the secret is empty"),
         ("apps.'*'.user = 0", 2, "cannot have a credential"),
         ("apps.a.offer = ['train*']", 2, "exact names"),
+        ("apps.a.offer = ['video/*']", 2, "exact names"),
+        ("apps.a.watch = ['video/*']", 2, "exact names"),
         ("apps.a.run = []", 2, "cannot enforce"),
         ("apps.a.watch = ['j']", 2, "no jobs to watch"),
         ("apps.a.control = []", 2, "cannot enforce"),

@@ -417,7 +417,6 @@ fn mistakes_are_named_without_printing_a_password() {
     folder.write("notes", "not a store");
     for (args, code, cause) in [
         ("--job j", 2, "needs a store"),
-        ("--store s", 2, "at least one job name"),
         ("--store s --job *", 2, "not a valid job name"),
         ("--store s --job j --lease 1ms", 2, "at least 80ms"),
         ("--store s --job j --max-jobs 0", 2, "--max-jobs"),
@@ -467,7 +466,7 @@ async fn the_apps_of_a_prefix_share_their_jobs_only_if_it_says_so() {
         .unwrap();
 }
 
-const DEPLOYED: &str = include_str!("../../../deploy/hub.toml");
+pub(crate) const DEPLOYED: &str = include_str!("../../../deploy/hub.toml");
 
 #[test]
 fn the_deployment_example_is_valid() {

@@ -10,6 +10,7 @@ mod format;
 mod hub;
 mod nats;
 mod prometheus;
+mod replicas;
 mod scheduling;
 mod settings;
 mod standby;

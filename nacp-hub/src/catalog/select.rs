@@ -147,7 +147,10 @@ impl Catalog {
         });
         let sources = [
             (self.sets(|_, stage| !stage.is_finished()), MAX_SCANNED),
-            (Vec::from_iter(self.by_caller.get(app)), MAX_PAGE),
+            (
+                Vec::from_iter(self.by_caller.get(app).map(|it| &it.0)),
+                MAX_PAGE,
+            ),
             (vec![attached], MAX_PAGE),
         ];
         let sources = sources.into_iter().chain(by_name).map(|(sets, most)| {
@@ -160,6 +163,12 @@ impl Catalog {
             .filter_map(|id| Some((id, self.get(id).filter(|job| !job.stage().is_finished())?)))
             .take(MAX_PAGE)
             .collect()
+    }
+
+    /// Returns the oldest unfinished jobs that count against a caller.
+    pub(crate) fn of_caller(&self, caller: &AppId) -> impl Iterator<Item = JobId> {
+        let jobs = self.by_caller.get(caller).into_iter();
+        jobs.flat_map(|(jobs, _)| jobs.iter()).take(MAX_PAGE)
     }
 
     /// Returns how many jobs of a name are in each stage, and the oldest queued one.

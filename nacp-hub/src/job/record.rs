@@ -8,7 +8,8 @@ use nacp_jobs::owner::access::{self, Subject};
 use nacp_jobs::owner::digest::Digest;
 use nacp_jobs::owner::record::{SubmissionId, is_default};
 use nacp_jobs::owner::scope;
-use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage};
+use nacp_jobs::wire::relay::{Origin, Relayed};
+use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage, service};
 use nacp_link::Answer;
 use nacp_proto::{AppId, MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
@@ -53,6 +54,9 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) scope: Option<Text>,
     pub(crate) from: AppId,
+    /// For a service's job, its user if the scope names a shared owner instead.
+    #[serde(default, skip_serializing_if = "is_default")]
+    user: Option<Box<AppId>>,
     pub(crate) digest: Digest,
     /// Set unless the submission is the unmarked request `id`.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -151,6 +155,7 @@ impl Record {
             key: key.key,
             scope: key.scope,
             from,
+            user: None,
             digest,
             submission: None,
             since,
@@ -225,6 +230,34 @@ impl Record {
             scope: self.scope.as_ref(),
             from: &self.from,
         }
+    }
+
+    /// `relayed` is the request if `from` is a replica that has passed it on.
+    pub(crate) fn set_submitter(&mut self, from: &AppId, relayed: Option<&Relayed>) {
+        let origin = relayed.map(|it| &it.origin);
+        self.from = origin.map_or(from, |it| &it.from).clone();
+        let user = origin.and_then(|it| it.user.clone());
+        self.user = user
+            .filter(|it| Some(it) != self.owner().as_ref())
+            .map(Box::new);
+    }
+
+    fn owner(&self) -> Option<AppId> {
+        let own = self.scope.as_ref()?;
+        let at_replica = scope::at_replica(own).filter(|_| service::split(&self.name).is_some());
+        scope::owner(Some(&at_replica.map_or_else(|| own.clone(), Text::new)))
+    }
+
+    /// Returns the verified user that it belongs to.
+    pub(crate) fn user(&self) -> Option<AppId> {
+        self.user.as_deref().cloned().or_else(|| self.owner())
+    }
+
+    /// Returns who has submitted it, if that was a service's client.
+    pub(crate) fn origin(&self) -> Option<Origin> {
+        service::split(&self.name).and(scope::at_replica(self.scope.as_ref()?))?;
+        let (from, user) = (self.from.clone(), self.user());
+        Some(Origin { from, user })
     }
 
     /// Returns whose `max_jobs_per_caller` it counts against.

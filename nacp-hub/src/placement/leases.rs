@@ -4,7 +4,7 @@ use nacp_jobs::failure::{self, Failure};
 use nacp_jobs::ids::{IdSet, JobId, is_key};
 use nacp_jobs::io::{Io, result_of};
 use nacp_jobs::wire::{self, Held, Lease, Leased};
-use nacp_jobs::{Directory, return_time};
+use nacp_jobs::{Directory, return_time, service};
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::{AppId, Outcome, Text};
 
@@ -44,10 +44,13 @@ impl Placement {
         let member = directory.get(app);
         let declared = member.iter().flat_map(|(_, decl)| &decl.events);
         let (offers, denied): (Vec<_>, Vec<_>) = declared
-            .filter(|entry| ledger.catalog().has_name(&entry.name))
-            .partition(|entry| io.node.users().may_offer(app, &entry.name));
+            .filter(|entry| {
+                ledger.catalog().has_name(&entry.name) || service::split(&entry.name).is_some()
+            })
+            .partition(|entry| service::may_work(io, app, &entry.name));
         if let Some(entry) = denied.first() {
-            tracing::warn!(%app, job = %entry.name, "ignoring a worker that may not offer this job: add `offer = [{:?}]` under [apps.{:?}] in the configuration file, or grant it `Allowed::offer`, or the option `workers`", entry.name.as_str(), app.kind().as_ref().unwrap_or(app).as_str());
+            let right = service::split(&entry.name).map_or(&*entry.name, |(prefix, _)| prefix);
+            tracing::warn!(%app, job = %entry.name, "ignoring a worker that may not offer this job: add `offer = [{right:?}]` under [apps.{:?}] in the configuration file, or grant it `Allowed::offer`, or the option `workers`", app.kind().as_ref().unwrap_or(app).as_str());
         }
         if offers.is_empty() && self.attempts.workers.get(app).is_none() {
             return false;

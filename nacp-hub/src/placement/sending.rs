@@ -1,11 +1,10 @@
 //! Sends an attempt's request and signals to its worker (specification, 16.1.5 and 16.3).
 
-use nacp_jobs::Mailbox;
 use nacp_jobs::ids::JobId;
 use nacp_jobs::io::Io;
 use nacp_jobs::wire::{self, Assignment};
 use nacp_link::{Refused, Request};
-use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
+use nacp_proto::{AppId, Charge, Headers, Payload, RequestKind, Signal, Text};
 
 use super::{Placement, Sent};
 use crate::attempts::{Channel, Kind};
@@ -69,6 +68,7 @@ impl Placement {
                     key: record.key.clone(),
                     number: attempt.number,
                     parts: record.parts,
+                    origin: record.origin(),
                 };
                 let mut items = vec![wire::encode(&assignment), inputs.argument.clone()];
                 items.extend(inputs.checkpoint.clone());
@@ -97,12 +97,7 @@ impl Placement {
         Ok(Some(if is_join { Sent::Join } else { Sent::Start }))
     }
 
-    pub(crate) fn forward(&mut self, io: &Io, id: JobId, from: &AppId, signal: Signal) {
-        let charge = io
-            .node
-            .memory()
-            .account_of(from)
-            .map(|account| account.charge(Mailbox::COST));
+    pub(crate) fn forward(&mut self, id: JobId, signal: Signal, charge: Option<Charge>) {
         self.mailboxes.entry(id).or_default().push(signal, charge);
         self.attempts.schedule(id);
     }

@@ -1,5 +1,7 @@
 //! Stops and removes attempts, and remembers those that may still be running (specification, 16.3).
 
+use std::time::Duration;
+
 use nacp_jobs::ids::JobId;
 use nacp_jobs::io::Io;
 use nacp_jobs::wire;
@@ -12,6 +14,8 @@ use crate::job::blame::Cause;
 use crate::job::state::State;
 use crate::ledger::Ledger;
 use crate::pending::AfterCommit;
+
+const SHED_DELAY: Duration = Duration::from_secs(1);
 
 impl Placement {
     pub(crate) fn set_due(&mut self, id: JobId, due: Option<u64>) {
@@ -80,6 +84,13 @@ impl Placement {
         }
         if let Some(attempt) = self.attempts.get_mut(id) {
             attempt.delay_after = delay;
+        }
+    }
+
+    /// Has a service's job wait that middleware has shed. That may concern only its user, so the replica goes on with the others.
+    pub(crate) fn handle_shed(&mut self, id: JobId) {
+        if let Some(attempt) = self.attempts.get_mut(id) {
+            attempt.delay_after = Some(SHED_DELAY);
         }
     }
 

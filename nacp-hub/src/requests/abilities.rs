@@ -126,6 +126,10 @@ impl Hub {
                 });
                 Ok(Reply::Now(encode(&queues)))
             }
+            wire::relay::RELAYED => {
+                let jobs = self.list_relayed(io, app, &decode(argument)?)?;
+                Ok(Reply::Now(encode(&jobs)))
+            }
             wire::ENQUEUE => {
                 self.ledger.check_store()?;
                 let (id, is_created) = self.enqueue(io, app, argument, headers)?;

@@ -12,6 +12,7 @@ use nacp_jobs::owner::controls::Operator;
 use nacp_jobs::owner::digest::Digest;
 use nacp_jobs::owner::keyed::{Keyed, check_key};
 use nacp_jobs::owner::record::Verdict;
+use nacp_jobs::wire::relay::RELAY;
 use nacp_jobs::wire::{self, Enqueue, Mode, derive_id, derived_key};
 use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
@@ -45,7 +46,9 @@ impl Hub {
         ) {
             (Ok(()), _) => return Ok(()),
             (Err(Unserved::Unread(unread)), _) => return Err(unread),
-            (Err(Unserved::Refused(refusal)), Some(wire::SUBMIT)) => failure::understood(refusal),
+            (Err(Unserved::Refused(refusal)), Some(wire::SUBMIT | RELAY)) => {
+                failure::understood(refusal)
+            }
             (Err(Unserved::Refused(refusal)), _) => refusal,
         };
         self.ledger
@@ -59,7 +62,7 @@ impl Hub {
         let keyed = Keyed::parse_at_hub(io, request, key_of(request))?;
         let origin = Origin {
             from,
-            id: &request.id,
+            id: keyed.relayed.as_ref().map_or(&request.id, |it| &it.id),
             headers: options.map(|options| &options.headers),
             has_key,
         };
@@ -67,7 +70,8 @@ impl Hub {
             .key
             .key
             .strip_prefix(BY_ID)
-            .filter(|_| keyed.digest.is_none())
+            // A replica may join every job of its service, but its client only those in its scope.
+            .filter(|_| keyed.digest.is_none() && keyed.relayed.is_none())
         {
             Some(id) => {
                 let found = self.find_by_id(io, from, &keyed.key.name, id)?;
@@ -84,6 +88,10 @@ impl Hub {
             .callers
             .readers
             .attach(io, id, request, Some(is_joined));
+        if let Some(relayed) = &keyed.relayed {
+            self.callers
+                .attach_relayed(io, self.ledger.config(), (reader, request), relayed);
+        }
         if job.stage().is_finished() {
             self.ledger.read_outcome(id, reader);
             return Ok(());
@@ -91,7 +99,10 @@ impl Hub {
         if job.record.submission().0 == keyed.submission.0 {
             self.callers.readers.set_creator(reader);
         }
-        let may_control = self.allows(io, from, JobAction::Control, id);
+        let may_control = match &keyed.relayed {
+            Some(relayed) => relayed.allows(JobAction::Control, Some(&job.record.from)),
+            None => self.allows(io, from, JobAction::Control, id),
+        };
         self.callers.readers.set_read_only(reader, !may_control);
         let running = &request.running;
         self.placement
@@ -173,6 +184,9 @@ impl Hub {
             (self.ledger).is_evicted(io, origin.from, &keyed.key, found.map(|it| it.1));
         let found = found.filter(|_| !is_evicted);
         let allows = |action| {
+            if let Some(relayed) = &keyed.relayed {
+                return relayed.allows(action, found.map(|(_, job)| &job.record.from));
+            }
             let owner = found.map(|(_, job)| &job.record.from);
             let owner = owner.or_else(|| is_evicted.then_some(origin.from));
             if origin.has_key {
@@ -191,7 +205,12 @@ impl Hub {
         let found = match found {
             Some((id, job)) => held(id, job, keyed),
             None if is_evicted => Found::Evicted,
-            None => Found::Nothing { has_run: false },
+            None => Found::Nothing {
+                has_run: false,
+                // Only a service's job can be in another store, that of a replica.
+                retention: (keyed.relayed.as_ref())
+                    .map_or_default(|_| self.ledger.config().keep_results),
+            },
         };
         let replaced = match admission::decide(keyed, found, allows)? {
             Admission::Join(id) | Admission::Read(id) => {
@@ -203,12 +222,16 @@ impl Hub {
             }
             Admission::Start(replaced) => replaced.and_then(|id| Some((id, self.ledger.job(id)?))),
         };
-        if origin.has_key {
-            access::check_returns(io, origin.from)?;
-        }
         let (replaced, earlier) = replacement(io, origin.from, keyed, replaced);
         let keyed = earlier.as_ref().unwrap_or(keyed);
         let payer = access::payer(keyed.key.scope.as_ref(), origin.from);
+        match &keyed.relayed {
+            Some(relayed) => {
+                (self.ledger).check_share(&payer, relayed.max_jobs, keyed.argument.len())?
+            }
+            None if origin.has_key => access::check_returns(io, origin.from)?,
+            None => {}
+        }
         self.ledger
             .check_capacity(&payer, &keyed.key.name, keyed.argument.len())?;
         argument::check_depth(&keyed.argument).map_err(|error| failure::bad_argument(&error))?;
@@ -253,7 +276,7 @@ impl Hub {
         let order = self.ledger.order_of_repeat(id, &keyed.options)?;
         self.add_to_batch(id, keyed.options.batch.as_deref());
         if let Some(mut record) = self.ledger.edit(id) {
-            record.from = origin.from.clone();
+            record.set_submitter(origin.from, keyed.relayed.as_deref());
             record.set_submission(keyed.submission.clone());
             let headers = origin.headers.filter(|headers| !headers.is_empty());
             record.set(Field::Headers, headers.map(wire::encode));
@@ -268,7 +291,8 @@ impl Hub {
                 self.ledger.change_plan(id, &|it| it.clone_from(&plan));
             }
         }
-        self.retry_one(io, id, origin.from, false);
+        // A service's key starts afresh, as in a worker's store.
+        self.retry_one(io, id, origin.from, keyed.relayed.is_some());
         Ok(id)
     }
 
@@ -291,6 +315,7 @@ impl Hub {
             keyed.digest.unwrap_or_default(),
             self.ledger.clock().date(io.now),
         );
+        record.set_submitter(origin.from, keyed.relayed.as_deref());
         record.set_submission(keyed.submission.clone());
         record.plan = options::plan_of(io, &self.ledger, &record, &keyed.options, inherited);
         let early = record.plan.as_ref().filter(|plan| plan.is_early);
@@ -382,6 +407,8 @@ fn detached(
         digest: Some(Digest::of_any_language(argument)),
         argument: argument.clone(),
         options: options.clone(),
+        age: None,
+        relayed: None,
     })
 }
 

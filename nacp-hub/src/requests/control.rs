@@ -1,11 +1,11 @@
 //! Signals on their way from callers and operators to attempts (specification, 16.1.5).
 
-use nacp_jobs::failure;
 use nacp_jobs::ids::JobId;
 use nacp_jobs::io::Io;
 use nacp_jobs::owner::controls::{Operator, PendingControl};
 use nacp_jobs::owner::record::Verdict;
 use nacp_jobs::wire::Control;
+use nacp_jobs::{Mailbox, failure, service};
 use nacp_link::{Answer, JobAction, RunningId};
 use nacp_proto::{AppId, Payload, Signal};
 
@@ -35,7 +35,10 @@ impl Hub {
         let Some((reader, id)) = self.callers.readers.find(request) else {
             return self.ledger.defer_signal(io, request, from, signal);
         };
-        if self.ledger.job(id).is_none() || self.allows(io, from, JobAction::Control, id) {
+        if self.callers.readers.is_relayed_watcher(reader) {
+            let refusal = failure::understood(failure::forbidden());
+            self.callers.readers.dismiss(io, reader, refusal, None);
+        } else if self.ledger.job(id).is_none() || self.allows(io, from, JobAction::Control, id) {
             self.deliver_signal(io, id, from, signal.clone());
         } else {
             self.callers
@@ -52,6 +55,13 @@ impl Hub {
             return;
         };
         let (state, record) = (job.state(), &job.record);
+        let (signal, charge) = match service::split(&record.name) {
+            Some(_) => self.callers.unread.admit(io, record.payer(), signal),
+            None => {
+                let account = io.node.memory().account_of(from);
+                (signal, account.map(|account| account.charge(Mailbox::COST)))
+            }
+        };
         match signal {
             _ if record.is_aborted => return,
             Signal::Abort => {
@@ -75,7 +85,7 @@ impl Hub {
             }
             Signal::Normal(_) => {}
         }
-        self.placement.forward(io, id, from, signal);
+        self.placement.forward(id, signal, charge);
     }
 
     /// Aborts an unfinished job for the first time.
@@ -102,7 +112,7 @@ impl Hub {
         }
         self.placement
             .relay_parts(io, &self.ledger, &mut self.callers, id);
-        self.placement.forward(io, id, from, Signal::Abort);
+        self.placement.forward(id, Signal::Abort, None);
     }
 
     pub(crate) fn serve_control(&mut self, io: &mut Io, id: JobId, command: Command<'_>) {

@@ -191,6 +191,10 @@ impl Hub {
 fn prefetch(io: &Io, ledger: &Ledger, app: &AppId, task: &Task) -> Option<Unread> {
     let (name, key) = match task {
         _ if ledger.deferred().pinned() >= MAX_PREFETCHED => return None,
+        Task::Job(request) if request.target.as_deref() == Some(wire::relay::RELAY) => {
+            let keyed = Keyed::parse_at_hub(io, request, key_of(request)).ok()?;
+            return ledger.catalog().find(&keyed.key).err();
+        }
         Task::Job(request) => (Keyed::name_of(request)?, key_of(request)),
         Task::Ability { name, argument, .. } if name == wire::ENQUEUE => {
             let (Enqueue { name, key }, ..) = argument::split(argument).ok()?;

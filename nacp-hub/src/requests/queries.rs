@@ -9,6 +9,8 @@ use nacp_jobs::failure;
 use nacp_jobs::ids::JobId;
 use nacp_jobs::io::Io;
 use nacp_jobs::owner::{access, scope};
+use nacp_jobs::service;
+use nacp_jobs::wire::relay::UserJobs;
 use nacp_jobs::wire::{self, Holding, Locate, Located};
 use nacp_jobs::{AttemptInfo, JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
 use nacp_link::{Answer, JobAction, RunningId};
@@ -67,26 +69,60 @@ impl Hub {
             .ledger
             .catalog()
             .unfinished(&payer, &attached, is_visible);
-        let now = self.ledger.clock().date(io.now);
-        jobs.into_iter()
-            .map(|(id, job)| JobInfo {
-                id: job.record.id.clone(),
-                name: job.record.name.to_string(),
-                key: Some(job.record.key.clone().into()),
-                from: job.record.from.clone(),
-                user: scope::owner(job.record.scope.as_ref()).map(|it| it.as_str().to_owned()),
-                is_of_another_user: !scope::is_reached(io, app, job.record.scope.as_ref()),
-                age_ms: now.saturating_sub(job.record.since),
-                state: job.status().state(),
-                progress: job.record.progress().cloned(),
-                quarantined: None,
-                wait_reason: self
-                    .placement
-                    .wait_reason(io, &self.ledger, id, job)
-                    .map(str::to_owned),
-                _more: (),
-            })
-            .collect()
+        let info = |(id, job): (_, &Job)| JobInfo {
+            is_of_another_user: !scope::is_reached(io, app, job.record.scope.as_ref()),
+            ..self.job_info(io, id, job)
+        };
+        jobs.into_iter().map(info).collect()
+    }
+
+    /// Responds to `NApp.relayed`.
+    pub(super) fn list_relayed(
+        &self,
+        io: &Io,
+        app: &AppId,
+        wanted: &UserJobs,
+    ) -> Result<Vec<JobInfo>, Answer> {
+        let prefix = app
+            .kind()
+            .filter(|it| service::is_replica(io, app, it.as_str()));
+        let prefix = prefix.ok_or_else(failure::forbidden)?;
+        let scope = scope::in_service(prefix.as_str(), &wanted.scope);
+        let catalog = self.ledger.catalog();
+        let ids = match &wanted.job {
+            Some(id) => Vec::from_iter(catalog.find_unarchived(id)),
+            None => catalog
+                .of_caller(&access::payer(Some(&scope), app))
+                .collect(),
+        };
+        let jobs = ids
+            .into_iter()
+            .filter_map(|id| Some((id, catalog.get(id)?)));
+        let jobs = jobs.filter(|(id, job)| {
+            job.record.scope.as_ref() == Some(&scope)
+                && job.is_accepted
+                && !job.stage().is_finished()
+                && self.allows(io, app, JobAction::Watch, *id)
+        });
+        Ok(jobs.map(|(id, job)| self.job_info(io, id, job)).collect())
+    }
+
+    fn job_info(&self, io: &Io, id: JobId, job: &Job) -> JobInfo {
+        let wait_reason = self.placement.wait_reason(io, &self.ledger, id, job);
+        JobInfo {
+            id: job.record.id.clone(),
+            name: job.record.name.to_string(),
+            key: Some(job.record.key.clone().into()),
+            from: job.record.from.clone(),
+            user: job.record.user().map(|it| it.as_str().to_owned()),
+            is_of_another_user: false,
+            age_ms: (self.ledger.clock().date(io.now)).saturating_sub(job.record.since),
+            state: job.status().state(),
+            progress: job.record.progress().cloned(),
+            quarantined: None,
+            wait_reason: wait_reason.map(str::to_owned),
+            _more: (),
+        }
     }
 
     pub(crate) fn describe_queues(&self, now: Instant) -> Vec<QueueInfo> {
@@ -137,6 +173,7 @@ impl Hub {
             name: record.name.clone().into(),
             key: Some(record.key.clone().into()),
             from: Some(record.from.clone()),
+            user: record.user().map(|it| it.as_str().to_owned()),
             stage,
             submitted_at: Some(record.since),
             finished_at: record.at.filter(|_| stage.is_finished()),

@@ -3,8 +3,8 @@
 use nacp_jobs::failure::{self, Failure, FailureClass};
 use nacp_jobs::ids::JobId;
 use nacp_jobs::io::Io;
-use nacp_jobs::is_transient;
 use nacp_jobs::wire::detached;
+use nacp_jobs::{is_transient, service};
 use nacp_link::{ANSWER_LOST, Answer, Settlement, Undelivered};
 use nacp_proto::{AppId, Outcome, Response, Text};
 
@@ -85,7 +85,12 @@ impl Hub {
             && !is_join
             && (class == Some(FailureClass::NotFound)
                 || matches!(answer.why(), Some("forbidden" | "limit-reached")));
-        if failure.is_unavailable || is_refusal {
+        let job = self.ledger.record(id);
+        let is_service = job.is_some_and(|it| service::split(&it.name).is_some());
+        if is_service && failure.is_shed {
+            self.placement.handle_shed(id);
+            self.hand_over(io, id, "the server has shed the job");
+        } else if failure.is_unavailable || is_refusal {
             self.placement
                 .handle_refusal(&self.ledger, id, app, &answer);
             // The job's owner reads the reason, and the worker has logged the text.
@@ -106,6 +111,10 @@ impl Hub {
                 None => Cause::Succeeded,
                 Some(FailureClass::Aborted) => Cause::Aborted,
                 Some(_) if failure.is_permanent() => Cause::Hopeless,
+                // A method's own error is its answer. Three of one user's must not mark the replica as broken.
+                Some(_) if is_service && answer.payload().field("value").is_some() => {
+                    Cause::Hopeless
+                }
                 Some(_)
                     if failure.is(Failure::TIMED_OUT) && self.ledger.timeout_of(id).is_some() =>
                 {

@@ -1,9 +1,9 @@
 //! What a worker's arrival, silence and list of attempts mean for its jobs (specification, 16.2).
 
-use nacp_jobs::Directory;
 use nacp_jobs::ids::{IdSet, JobId};
 use nacp_jobs::io::Io;
 use nacp_jobs::wire::Held;
+use nacp_jobs::{Directory, service};
 use nacp_link::{LinkChange, LinkState, Settlement};
 use nacp_proto::AppId;
 
@@ -29,7 +29,7 @@ impl Hub {
             let Some(job) = self.ledger.job(id) else {
                 continue;
             };
-            if !io.node.users().may_offer(app, &job.record.name) {
+            if service::has_lost_right(io, app, &job.record.name) {
                 self.placement.expect_lingering(io, &self.ledger, id);
                 self.hand_over(io, id, "the worker may no longer run this job");
             } else if is_absent && job.state() == State::Starting {

@@ -27,7 +27,7 @@ impl Hub {
                 .reservation
                 .as_ref()
                 .and_then(|it| it.candidate(app).cloned())
-            && io.node.users().may_offer(app, &record.name)
+            && !nacp_jobs::service::has_lost_right(io, app, &record.name)
         {
             if let Some(mut record) = self.ledger.edit(id) {
                 record.reservation = None;

@@ -1,7 +1,7 @@
 //! Deterministic simulation of callers, workers, dispatchers, gateways and hubs.
 //!
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
-//! checks the resulting [`history`]. [`owners`] has a world of its own.
+//! checks the resulting [`history`]. [`owners`] and [`service`] have worlds of their own.
 //!
 //! [`nacp_test_support::seeds`] chooses the seeds. A replay shrinks its scenario if that fails, and prints the history.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -19,6 +19,7 @@ mod hub;
 mod oracle;
 mod owners;
 mod scenario;
+mod service;
 mod stored;
 mod world;
 

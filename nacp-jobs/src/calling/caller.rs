@@ -117,6 +117,17 @@ impl Caller {
         Ok(id)
     }
 
+    /// Creates a keyed call that is sent once its worker is online and has capacity.
+    pub(crate) fn submit_when_online(&mut self, io: &mut Io, submission: Submission) -> CallId {
+        let (id, call) = (
+            CallId(io.next_id()),
+            Call::new(io, submission, Routing::Named),
+        );
+        self.calls.insert(id, Box::new(call));
+        self.apply(io, id, Input::Resubmit);
+        id
+    }
+
     /// Creates a call that fails at once, without being sent.
     pub(crate) fn refuse(
         &mut self,

@@ -7,6 +7,7 @@ use nacp_proto::{AppId, RequestKind};
 
 use crate::failure;
 use crate::wire::options::JobOptions;
+use crate::wire::relay::Relayed;
 
 /// How the application has made an ability call.
 #[doc(hidden)]
@@ -60,6 +61,8 @@ pub struct Submission {
     /// The node's login when the application made it. `None` stands for that at its submission.
     pub login: Option<Login>,
     pub(crate) has_streams: bool,
+    /// Set if it is a client's, which this replica passes on to its hub.
+    pub(crate) relayed: Option<Box<Relayed>>,
 }
 
 impl Submission {
@@ -80,6 +83,7 @@ impl Submission {
             aborts_on_drop: false,
             login: None,
             has_streams: false,
+            relayed: None,
         }
     }
 
@@ -98,6 +102,11 @@ impl Submission {
         }
         self.has_streams = true;
         Ok(())
+    }
+
+    /// Returns whether its request has only one form, which only a hub serves.
+    pub(crate) const fn needs_hub(&self) -> bool {
+        self.options.is_some() || self.relayed.is_some()
     }
 
     pub(crate) fn login_or_current(&self, node: &Node) -> Login {

@@ -4,18 +4,17 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::{Refused, Settlement};
-use nacp_proto::{AppId, Decl, Payload};
+use nacp_proto::{AppId, Decl};
 
 use crate::io::{Io, Purpose, Timer, result_of};
-use crate::wire;
+use crate::{service, wire};
 
 /// The delay before another attempt when a link is full.
 const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Announcer {
-    /// Set once the declaration has changed.
-    payload: Option<Payload>,
+    has_changed: bool,
     /// Peers with an announcement in progress, and whether another must follow it.
     busy: HashMap<AppId, bool>,
 }
@@ -23,7 +22,8 @@ pub(crate) struct Announcer {
 impl Announcer {
     pub(crate) fn declare(&mut self, io: &mut Io, decl: Decl) {
         io.node.set_decl(decl);
-        self.payload = Some(io.node.apps().own_brief_decl().to_payload());
+        service::declare(io);
+        self.has_changed = true;
         for app in io
             .node
             .apps()
@@ -37,20 +37,15 @@ impl Announcer {
 
     /// Also called when a link comes online, since its register may have been sent before the change.
     pub(crate) fn announce(&mut self, io: &mut Io, app: &AppId) {
-        let is_listening = |_: &&Payload| io.node.apps().here(app).is_some() && io.is_native(app);
-        let Some(payload) = self.payload.as_ref().filter(is_listening) else {
+        if !self.has_changed || io.node.apps().here(app).is_none() || !io.is_native(app) {
             return;
-        };
+        }
         if let Some(is_outdated) = self.busy.get_mut(app) {
             *is_outdated = true;
             return;
         }
-        match io.call(
-            Purpose::Declare(app.clone()),
-            app,
-            wire::DECLARE,
-            payload.clone(),
-        ) {
+        let payload = io.node.apps().own_brief_decl(app).to_payload();
+        match io.call(Purpose::Declare(app.clone()), app, wire::DECLARE, payload) {
             Ok(_) => {}
             Err(Refused::Full) => io.wake_after(RETRY, Timer::Declare(app.clone())),
             Err(Refused::Undelivered(_)) => return,

@@ -55,6 +55,7 @@ impl Endpoint {
         if let Some(holder) = &mut self.holder {
             holder.advance(&mut self.io, self.caller.as_deref_mut());
         }
+        self.advance_relay();
         self.with_caller(Caller::advance);
         self.advance_delivery();
         self.is_dirty = false;
@@ -79,6 +80,7 @@ impl Endpoint {
             Timer::Absence => {
                 self.with_worker(Worker::end_absences);
                 self.with_hub(|hub, io| hub.end_absences(io));
+                self.with_relay(|relay, io| relay.end_absences(io));
             }
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
             Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),

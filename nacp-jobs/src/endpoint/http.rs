@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Reason, Role};
 use nacp_proto::{AppId, Text};
-use serde::Serialize;
 
 use super::Endpoint;
 use crate::failure::Failure;
@@ -12,26 +11,17 @@ use crate::http::{
     Action, Argument, Content, Errand, Form, Head, Plan, Problem, Reply, Signature, StoredFailure,
     Verb, query,
 };
-use crate::ids::{JobKey, is_key};
+use crate::ids::{HandlerId, JobKey, is_key};
 use crate::stream::Streaming;
-use crate::wire::status::JobState;
-use crate::wire::{self, encode};
-
-#[derive(Serialize)]
-struct Listing {
-    jobs: Vec<Listed>,
-}
-
-#[derive(Serialize)]
-struct Listed {
-    location: String,
-    name: String,
-    key: String,
-    #[serde(flatten)]
-    state: JobState,
-}
+use crate::wire;
 
 impl Endpoint {
+    /// Returns the handler that takes new jobs of this name.
+    #[doc(hidden)]
+    pub fn handler_id(&self, name: &str) -> Option<HandlerId> {
+        self.worker.handler_id(name)
+    }
+
     /// Decides how to serve the request of an admitted visitor, given the signatures of the ability and the job of that name.
     #[doc(hidden)]
     pub fn plan_visit(
@@ -95,13 +85,16 @@ impl Endpoint {
             }
             Verb::Get | Verb::Head => {
                 let key = self.key_of_visitor(app, &head.name, query::key(&head.query)?)?;
-                let shown = self.show_job(app, &key, false)?;
-                let is_unfinished = matches!(shown, Plan::Reply(Reply::Unfinished { .. }));
-                let waits = is_unfinished && head.wait.is_some_and(|it| !it.is_zero());
-                if !follows && !waits {
-                    return Ok(shown);
+                let wait = (!follows).then(|| head.wait.unwrap_or_default());
+                if !self.relays(&key) {
+                    let shown = self.show_job(app, &key, false)?;
+                    let is_unfinished = matches!(shown, Plan::Reply(Reply::Unfinished { .. }));
+                    if wait.is_some_and(|wait| wait.is_zero() || !is_unfinished) {
+                        return Ok(shown);
+                    }
                 }
-                errand(Action::Join(key.key), Argument::None)
+                let join = errand(Action::Join(key.key), Argument::None);
+                Errand { wait, ..join }
             }
             Verb::Delete => return self.abort_job(now, app, head),
             Verb::Other => return Err(wrong_method("GET, HEAD, POST, DELETE")),
@@ -111,6 +104,10 @@ impl Endpoint {
 
     fn abort_job(&mut self, now: Instant, app: &AppId, head: &Head) -> Result<Plan, Problem> {
         let key = self.key_of_visitor(app, &head.name, query::key(&head.query)?)?;
+        if self.relays(&key) {
+            let action = Action::Abort(key.key);
+            return Ok(Plan::Send(errand(head, action, Argument::None)));
+        }
         self.touch(now);
         let aborted = self.worker.abort_by_key(&mut self.io, app, &key);
         match aborted.transpose().map_err(refusal)? {
@@ -142,18 +139,7 @@ impl Endpoint {
         if is_stranger || users.is_transient_owner(app) {
             return Err(needs_principal("a list"));
         }
-        let jobs = self.worker.list(&self.io, app).into_iter();
-        let own = jobs.filter(|job| !job.is_of_another_user);
-        let listed = own.filter_map(|job| {
-            Some(Listed {
-                location: query::location(&job.name, job.key.as_ref()?),
-                name: job.name,
-                key: job.key?,
-                state: job.state,
-            })
-        });
-        let jobs = listed.collect();
-        Ok(Plan::Reply(Reply::Result(encode(&Listing { jobs }))))
+        Ok(Plan::Send(errand(head, Action::List, Argument::None)))
     }
 
     fn key_of_visitor(

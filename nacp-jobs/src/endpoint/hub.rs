@@ -97,6 +97,13 @@ impl Endpoint {
                     .name()
                     .is_some_and(|it| self.worker.has_handler(it)))
         {
+            if let Some(relay) = self.relay.as_ref().filter(|_| !self.worker.has_store()) {
+                let error = format!(
+                    "this app's keys are at the hub `{}`: delete them there",
+                    relay.hub()
+                );
+                return operator.respond(&mut self.io, failure::mismatch(error));
+            }
             return self.worker.delete(&mut self.io, app, &deletion, operator);
         }
         match &mut self.hub {
@@ -135,7 +142,12 @@ impl Endpoint {
 
     pub(super) fn list(&self, app: &AppId) -> Vec<JobInfo> {
         let mut jobs = self.worker.list(&self.io, app);
-        if let Some(hub) = &self.hub {
+        // HTTP does not serve a hub's jobs.
+        if let Some(hub) = self
+            .hub
+            .as_ref()
+            .filter(|_| !self.io.node.apps().is_visit(app))
+        {
             hub.list(&self.io, app, &mut jobs);
         }
         jobs

@@ -10,6 +10,7 @@ use super::Endpoint;
 use crate::failure;
 use crate::owner::argument::decode;
 use crate::owner::controls::Operator;
+use crate::service;
 use crate::wire::{self, Control, Locate, Supersede, encode};
 
 /// The most links whose round trip one `NApp.links` request has measured.
@@ -122,7 +123,8 @@ impl Endpoint {
             self.worker
                 .handle_lease(&mut self.io, &request.from, decode(&request.payload)?);
         // Two hubs at one gateway would otherwise take each other for workers.
-        leased.is_accepting &= self.hub.is_none();
+        leased.is_accepting &=
+            self.hub.is_none() || service::prefix_at(&self.io, &request.from).is_some();
         Ok(encode(&leased))
     }
 
@@ -155,6 +157,7 @@ fn is_for_hub(ability: &str) -> bool {
         wire::LOG,
         wire::RETRY,
         wire::QUEUES,
+        wire::relay::RELAYED,
     ]
     .contains(&ability)
         || wire::BATCH_ABILITIES.contains(&ability)

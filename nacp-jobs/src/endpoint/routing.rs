@@ -10,6 +10,7 @@ use crate::directory;
 use crate::effect::Effect;
 use crate::ids::CallId;
 use crate::io::{Io, Purpose, consumed};
+use crate::wire::Status;
 
 impl Endpoint {
     /// Returns the next thing that the driver must do.
@@ -19,7 +20,7 @@ impl Endpoint {
         // Each step waits until those above it have nothing left, so that it never acts on stale state.
         loop {
             if let Some(effect) = self.io.poll_effect() {
-                if !self.streams_take_effect(&effect) {
+                if !self.relay_takes_effect(&effect) && !self.streams_take_effect(&effect) {
                     return Some(effect);
                 }
             } else if let Some(event) = self.io.node.poll_event() {
@@ -69,8 +70,8 @@ impl Endpoint {
         if !self.act_as_sender(&event) {
             return None;
         }
-        // The hub precedes the worker, because the worker passes on or refuses the names that it does not know.
-        if !self.hub_takes(&event) {
+        // The worker is last, because it would start a key that is the relay's, and refuse a name that is the hub's.
+        if !self.relay_takes(&event) && !self.hub_takes(&event) {
             self.route_to_machines(event, evidence);
         }
         self.io.node.users_mut().act_as(None);
@@ -130,7 +131,12 @@ impl Endpoint {
                             .with_caller(|it, io| it.handle_part(io, call, payload, running));
                     }
                     (Some(call), Tell::State) => {
-                        self.with_caller(|it, io| it.handle_status(io, call, &payload))
+                        let status = payload.decode().unwrap_or_else(|_| Status {
+                            is_accepted: true,
+                            ..Status::default()
+                        });
+                        self.with_caller(|it, io| it.handle_status(io, call, status));
+                        self.with_relay(|it, _| it.handle_status(call, status));
                     }
                     (None, _) => {}
                 }
@@ -191,6 +197,7 @@ impl Endpoint {
     pub(super) fn handle_room(&mut self, app: &AppId) {
         self.with_worker(|worker, io| worker.handle_room(io, app));
         self.with_hub(|hub, io| hub.handle_room(io, app));
+        self.with_relay(|relay, io| relay.handle_room(io, app));
     }
 
     fn call_of(&self, token: Token) -> Option<CallId> {
@@ -245,6 +252,7 @@ impl Endpoint {
             Some(Purpose::Hub(purpose)) => {
                 self.with_hub(|hub, io| hub.handle_settled(io, &purpose, settlement, was_sent))
             }
+            Some(Purpose::RelayQuery) => self.handle_queried(token, &settlement),
             Some(Purpose::Call(call)) => {
                 self.with_caller(|it, io| it.handle_settled(io, call, settlement, evidence))
             }
@@ -283,6 +291,7 @@ impl Endpoint {
                 Purpose::Report(_)
                 | Purpose::OptionalResponse
                 | Purpose::Probe
+                | Purpose::RelayedSignal(_)
                 | Purpose::Segment(_),
             )
             | None => {}

@@ -41,7 +41,8 @@ impl Endpoint {
         let io = &mut self.io;
         let is_delayed = !self.has_terminated
             && (LazyLock::get(&self.worker).is_some_and(|it| it.delays_drain(io))
-                || self.hub.as_ref().is_some_and(|it| it.delays_drain(io)));
+                || self.hub.as_ref().is_some_and(|it| it.delays_drain(io))
+                || self.relay.as_ref().is_some_and(|it| it.delays_drain(io)));
         let next = is_delayed.then(|| io.after(DRAIN_CHECK));
         io.set(&mut delivery.alarm, Timer::Delivery, next);
         if is_delayed {

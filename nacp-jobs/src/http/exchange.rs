@@ -2,11 +2,10 @@
 
 use std::collections::VecDeque;
 
-use nacp_link::Answer;
-use nacp_proto::{MessageId, Outcome, Payload, Response};
+use nacp_proto::{MessageId, Payload, Response};
 
-use super::{Action, Form, Problem, Reply, Update};
-use crate::failure::Failure;
+use super::{Action, Form, Problem, Reply, Update, listing};
+use crate::failure::{self, Failure};
 use crate::stream::Input;
 use crate::wire::Status;
 use crate::wire::status::JobState;
@@ -18,6 +17,9 @@ enum Goal {
     Outcome,
     /// That of a job that it has only joined.
     Reading,
+    /// The same, or else its state.
+    State,
+    Listing,
     Acceptance,
     CommittedAbort,
 }
@@ -27,6 +29,8 @@ pub(super) struct Exchange {
     goal: Goal,
     form: Form,
     is_repeatable: bool,
+    /// Whether the job is to be aborted once the request has joined it.
+    owes_abort: bool,
     status: Option<Status>,
     /// The newest state, and whether it has been polled.
     state: Option<(JobState, bool)>,
@@ -45,14 +49,20 @@ impl Exchange {
             goal: match action {
                 Action::Call(_) | Action::Run | Action::Upload | Action::Submit(_) => Goal::Outcome,
                 Action::Join(_) => Goal::Reading,
-                Action::AwaitAbort(_) => Goal::CommittedAbort,
+                Action::AwaitAbort(_) | Action::Abort(_) => Goal::CommittedAbort,
+                Action::List => Goal::Listing,
             },
             is_repeatable: match action {
                 Action::Call(is_idempotent) => *is_idempotent,
                 Action::Run => matches!(form, Form::Values),
                 Action::Upload => false,
-                Action::Submit(_) | Action::Join(_) | Action::AwaitAbort(_) => true,
+                Action::Submit(_)
+                | Action::Join(_)
+                | Action::AwaitAbort(_)
+                | Action::Abort(_)
+                | Action::List => true,
             },
+            owes_abort: matches!(action, Action::Abort(_)),
             form,
             status: None,
             state: None,
@@ -76,35 +86,44 @@ impl Exchange {
     pub(super) fn stop_waiting(&mut self) {
         match self.goal {
             Goal::Outcome => self.goal = Goal::Acceptance,
-            Goal::Reading => _ = self.end.get_or_insert(Update::Unfinished),
-            Goal::Acceptance | Goal::CommittedAbort => {}
+            Goal::Reading => self.goal = Goal::State,
+            Goal::State | Goal::Listing | Goal::Acceptance | Goal::CommittedAbort => {}
         }
         self.check_goal();
     }
 
-    pub(super) fn handle_status(&mut self, status: Status) {
+    /// Returns whether the job must now be aborted.
+    pub(super) fn handle_status(&mut self, status: Status) -> bool {
         let state = status.state();
         if self.form == Form::Progress && self.state.is_none_or(|(known, _)| known != state) {
             self.state = Some((state, false));
         }
         self.status = Some(status);
         self.check_goal();
+        self.end.is_none() && std::mem::take(&mut self.owes_abort)
     }
 
     fn check_goal(&mut self) {
         let reached = self.status.as_ref().filter(|status| match self.goal {
-            Goal::Acceptance => status.is_accepted,
+            Goal::Acceptance | Goal::State => status.is_accepted,
             Goal::CommittedAbort => status.is_aborted,
-            Goal::Outcome | Goal::Reading => false,
+            Goal::Outcome | Goal::Reading | Goal::Listing => false,
         });
         if let Some(status) = reached {
             let is_replayed = self.goal == Goal::Acceptance && status.is_created == Some(false);
-            (self.end).get_or_insert(Update::End(Ok(Reply::Accepted), is_replayed));
+            let reply = match self.goal == Goal::State {
+                true => Reply::Unfinished {
+                    state: status.state(),
+                    progress: self.progress.take(),
+                },
+                false => Reply::Accepted,
+            };
+            (self.end).get_or_insert(Update::End(Ok(reply), is_replayed));
         }
     }
 
     pub(super) fn handle_progress(&mut self, update: Payload) {
-        if self.form == Form::Progress {
+        if self.form == Form::Progress || matches!(self.goal, Goal::Reading | Goal::State) {
             self.progress = Some(update);
         }
     }
@@ -122,10 +141,7 @@ impl Exchange {
         if self.end.is_some() {
             return false;
         }
-        let answer = match response.outcome {
-            Outcome::Ok => Answer::ok(response.payload),
-            Outcome::NotOk { why } => Answer::not_ok(why.unwrap_or_default(), response.payload),
-        };
+        let answer = failure::answer_of(&response.outcome, response.payload);
         let problem = answer
             .why()
             .map(|_| Problem::of(&answer, self.is_repeatable));
@@ -134,11 +150,16 @@ impl Exchange {
         let is_submission = matches!(self.goal, Goal::Outcome | Goal::Acceptance);
         let is_replayed = is_submission && is_outcome && response.is_joined == Some(true);
         let reply = match (self.goal, problem) {
-            (Goal::Outcome | Goal::Reading, None) => Ok(Reply::Result(answer.into_payload())),
-            (Goal::Reading, Some(problem)) if problem.reason == Failure::OVERLOADED => {
+            (Goal::Listing, None) => Ok(Reply::Result(listing::of(answer.payload()))),
+            (Goal::Outcome | Goal::Reading | Goal::State, None) => {
+                Ok(Reply::Result(answer.into_payload()))
+            }
+            (Goal::Reading | Goal::State, Some(problem))
+                if problem.reason == Failure::OVERLOADED =>
+            {
                 Err(problem.when_read())
             }
-            (Goal::Outcome | Goal::Reading, Some(problem)) => Err(problem),
+            (Goal::Outcome | Goal::Reading | Goal::State, Some(problem)) => Err(problem),
             (_, Some(problem)) if !is_outcome => Err(problem),
             (Goal::Acceptance, _) => Ok(Reply::Accepted),
             (_, Some(problem)) if problem.reason == Failure::ABORTED => Ok(Reply::Accepted),
@@ -159,7 +180,8 @@ impl Exchange {
             *is_polled = true;
             return Some(Update::State(*state));
         }
-        let (progress, input) = (self.progress.take(), self.input.as_mut());
+        let progress = self.progress.take_if(|_| self.form == Form::Progress);
+        let input = self.input.as_mut();
         (progress.map(Update::Progress))
             .or_else(|| self.end.take())
             .or_else(|| input?.take_room().then_some(Update::Writable))

@@ -12,7 +12,7 @@ use nacp_proto::{
 };
 
 use super::exchange::Exchange;
-use super::{Action, Errand, Problem, Update};
+use super::{Action, Errand, Form, Problem, Update};
 use crate::stream::Input;
 use crate::wire::{self, Mode, Opening, Resubmit, encode};
 
@@ -91,7 +91,7 @@ impl Visitor {
         UnknownFields::Refuse.set_in(&mut headers);
         let (mut kind, mut key, mut input) = (RequestKind::Event, None, None);
         let (target, payload) = match &errand.action {
-            Action::Call(_) => {
+            Action::Call(_) | Action::List => {
                 kind = RequestKind::Ability;
                 (name, argument)
             }
@@ -117,12 +117,16 @@ impl Visitor {
                     mode,
                     id,
                     retry,
+                    age_ms: None,
                 });
                 let target = Text::from_static(wire::RESUBMIT);
                 (target, Payload::array(&[mark, argument]))
             }
-            Action::Join(given) | Action::AwaitAbort(given) => {
+            Action::Join(given) | Action::AwaitAbort(given) | Action::Abort(given) => {
                 key = Some(given.clone());
+                if errand.form == Form::Progress {
+                    headers.insert(wire::REOPENS.into(), "true".into());
+                }
                 (Text::from_static(wire::JOIN), encode(&name))
             }
         };
@@ -164,7 +168,7 @@ impl Visitor {
         Some(Update::Item(item))
     }
 
-    /// Lets a submission end as soon as its job is accepted, and a join at once.
+    /// Lets a submission end as soon as its job is accepted, and a join with the job's state.
     pub fn stop_waiting(&mut self, request: &MessageId) {
         if let Some(exchange) = self.exchanges.get_mut(request) {
             exchange.stop_waiting();
@@ -266,7 +270,12 @@ impl Visitor {
                 false => Ok(()),
             },
             (Some(_), Some(exchange)) => {
-                exchange.handle_status(payload.decode().unwrap_or_default());
+                if exchange.handle_status(payload.decode().unwrap_or_default())
+                    && let Some(parent_id) = request.cloned()
+                {
+                    let signal = Signal::Abort;
+                    self.send(Body::Signal { parent_id, signal });
+                }
                 Ok(())
             }
             (Some(_), None) => Err("has-no-consumer"),

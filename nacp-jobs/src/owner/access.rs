@@ -7,6 +7,8 @@ use super::scope;
 use crate::failure::Failure;
 use crate::ids::JobKey;
 use crate::io::Io;
+use crate::service;
+use crate::wire::derive_id;
 
 /// What the permissions need to know of a job.
 #[derive(Debug, Clone, Copy)]
@@ -16,6 +18,17 @@ pub struct Subject<'a> {
     pub scope: Option<&'a Text>,
     /// The app that has started it.
     pub from: &'a AppId,
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn of(key: &'a JobKey, from: &'a AppId) -> Self {
+        Self {
+            name: &key.name,
+            key: Some(&key.key),
+            scope: key.scope.as_ref(),
+            from,
+        }
+    }
 }
 
 /// Returns the key under which this app starts a job.
@@ -38,7 +51,12 @@ pub fn earlier_keys<'a>(
 
 /// Returns whose `max_jobs_per_caller` a job counts against.
 pub fn payer(scope: Option<&Text>, from: &AppId) -> AppId {
-    scope::owner(scope).unwrap_or_else(|| from.clone())
+    // With its service's prefix, a user's name may be too long for an id.
+    let shortened = || {
+        let scope = scope.filter(|it| scope::at_replica(it).is_some())?;
+        AppId::new(derive_id(&[], scope).to_text()).ok()
+    };
+    (scope::owner(scope).or_else(shortened)).unwrap_or_else(|| from.clone())
 }
 
 /// Refuses to start a job under a key that no later process could find, since repeating the key would run it again.
@@ -57,6 +75,16 @@ pub fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
 }
 
 fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
+    let Some((prefix, _)) = service::split(access.name) else {
+        return granted(io, app, access);
+    };
+    // A service's job is nobody's own at the hub. Its replicas have asked their own rights (specification, 16.9.2).
+    let is_operator =
+        || granted(io, app, access).unwrap_or_else(|| may_steer(io, app, access.name));
+    Some(service::is_replica(io, app, prefix) || is_operator())
+}
+
+fn granted(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
     match io.node.users().user_of(app) {
         Some(user) => io
             .node

@@ -1,5 +1,7 @@
 //! What a request for a keyed job does: start it, join it, or read its outcome (specification, 15.3.7 and 15.3.12).
 
+use std::time::Duration;
+
 use nacp_link::{Answer, JobAction};
 use nacp_proto::Payload;
 
@@ -16,6 +18,8 @@ pub enum Found<J> {
     Nothing {
         /// Whether the request's submission has run, and its outcome has been discarded.
         has_run: bool,
+        /// For how long the owner would still have the outcome of a job that it had accepted.
+        retention: Duration,
     },
     Unfinished(J, Option<Digest>),
     Finished(J, Previous),
@@ -62,8 +66,12 @@ pub fn decide<J>(
         Found::Finished(job, previous) if replaces(keyed, &previous) => return start(Some(job)),
         Found::Finished(job, previous) => (Ok(Admission::Read(job)), previous.digest),
         Found::Nothing { .. } if keyed.digest.is_none() => (Err(keyed.key.not_found()), None),
-        Found::Nothing { has_run } if has_run || keyed.mode == Some(Mode::Join) => {
-            (Err(failure::expired()), None)
+        Found::Nothing { has_run: true, .. } => (Err(failure::expired()), None),
+        Found::Nothing { retention, .. } if keyed.mode == Some(Mode::Join) => {
+            match keyed.age.is_some_and(|age| age < retention) {
+                true => (Err(failure::unknown_here()), None),
+                false => (Err(failure::expired()), None),
+            }
         }
         Found::Nothing { .. } => return start(None),
     };

@@ -1,17 +1,20 @@
 //! Requests for keyed jobs (specification, 15.3.7).
 
+use std::time::Duration;
+
 use nacp_link::{Answer, Requested};
 use nacp_proto::{Payload, Text};
 use serde::Deserialize;
 
-use super::access;
-use super::argument;
 use super::digest::Digest;
 use super::record::SubmissionId;
+use super::{access, argument, scope};
 use crate::failure;
 use crate::ids::{JobKey, is_key};
 use crate::io::Io;
+use crate::service;
 use crate::wire::options::JobOptions;
+use crate::wire::relay::{RELAY, Relayed};
 use crate::wire::{self, Mode, Resubmit, Submit};
 
 pub fn check_key(key: &str) -> Result<(), Answer> {
@@ -42,6 +45,10 @@ pub struct Keyed {
     /// `None` for `NApp.join`, which has no argument.
     pub digest: Option<Digest>,
     pub options: JobOptions,
+    /// The age of a resubmitted job, if its caller has given it.
+    pub age: Option<Duration>,
+    /// Set at a hub if a replica has passed it on.
+    pub relayed: Option<Box<Relayed>>,
 }
 
 impl Keyed {
@@ -58,7 +65,7 @@ impl Keyed {
                     .ok()?
                     .name,
             ),
-            wire::SUBMIT => Some(
+            wire::SUBMIT | RELAY => Some(
                 argument::decode::<Named>(&request.payload.items().next()?)
                     .ok()?
                     .name,
@@ -71,15 +78,16 @@ impl Keyed {
         check_key(&key)?;
         let target = request.target.clone().unwrap_or_default();
         let unmarked = (request.id.clone(), 0);
+        let mut age = None;
         let (name, mode, submission, argument) = match target.as_str() {
-            wire::JOIN => (
-                request.payload.decode().unwrap_or_default(),
-                Some(Mode::Join),
-                unmarked,
-                None,
-            ),
+            wire::JOIN => {
+                let name: Text = request.payload.decode().unwrap_or_default();
+                let name = service::handler_of(io, &request.from, &name).unwrap_or(name);
+                (name, Some(Mode::Join), unmarked, None)
+            }
             wire::RESUBMIT => {
                 let (mark, argument, _): (Resubmit, _, _) = argument::split(&request.payload)?;
+                age = mark.age_ms.map(Duration::from_millis);
                 (
                     mark.name,
                     Some(mark.mode),
@@ -96,14 +104,45 @@ impl Keyed {
             digest: argument.as_ref().map(Digest::of_any_language),
             argument: argument.unwrap_or_default(),
             options: JobOptions::default(),
+            age,
+            relayed: None,
         })
     }
 
-    /// Also parses `NApp.submit`, which only a hub serves.
+    /// Also parses the requests that only a hub serves. It does not check that a relayed one is from a replica.
     pub fn parse_at_hub(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
-        if request.target.as_deref() != Some(wire::SUBMIT) {
-            return Self::parse(io, request, key);
+        match request.target.as_deref() {
+            Some(wire::SUBMIT) => Self::parse_submit(io, request, key),
+            Some(RELAY) => Self::parse_relayed(request, key),
+            _ => Self::parse(io, request, key),
         }
+    }
+
+    fn parse_relayed(request: &Requested, key: Text) -> Result<Self, Answer> {
+        check_key(&key)?;
+        let (relayed, argument, _): (Relayed, _, _) = argument::split(&request.payload)?;
+        let (prefix, _) = service::split(&relayed.name).ok_or_else(failure::forbidden)?;
+        let scope = Some(scope::in_service(prefix, &relayed.scope)).filter(|it| {
+            relayed.scope.len() <= scope::MAX_BYTES && scope::at_replica(it) == Some(&relayed.scope)
+        });
+        let scope = scope.ok_or_else(|| failure::bad_argument(&"the scope is invalid"))?;
+        Ok(Self {
+            key: JobKey {
+                name: relayed.name.clone(),
+                key,
+                scope: Some(scope),
+            },
+            mode: relayed.mode,
+            submission: (relayed.id.clone(), relayed.retry),
+            digest: (!relayed.is_join).then(|| Digest::of_any_language(&argument)),
+            argument,
+            options: JobOptions::default(),
+            age: relayed.age_ms.map(Duration::from_millis),
+            relayed: Some(Box::new(relayed)),
+        })
+    }
+
+    fn parse_submit(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
         check_key(&key)?;
         let (submit, argument, _): (Submit, _, _) = argument::split(&request.payload)?;
         Ok(Self {
@@ -115,6 +154,8 @@ impl Keyed {
             digest: Some(Digest::of_any_language(&argument)),
             argument,
             options: submit.options,
+            age: None,
+            relayed: None,
         })
     }
 

@@ -10,11 +10,12 @@ use hashbrown::HashMap;
 use nacp_link::{
     Answer, OPEN_STREAMS, Refused, Requested, RunningId, Settlement, Tell, Token, Undelivered,
 };
-use nacp_proto::{AppId, Charge, MessageId, Payload};
+use nacp_proto::{AppId, Charge, MessageId, Outcome, Payload};
 
 use crate::failure;
 use crate::ids::{IdSet, JobId, ReaderId};
 use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
+use crate::wire::relay::AWAY;
 use crate::wire::{self, Status, encode};
 use absences::Absences;
 
@@ -53,6 +54,11 @@ pub struct Reader {
     is_joined: Option<bool>,
     /// Whether foreign apps do not know its request, so that a refusal must be marked.
     is_extended: bool,
+    /// Whether it stands for a replica's client, and whether that may return through another replica.
+    is_relayed: bool,
+    may_return: bool,
+    /// Whether that client is offline.
+    is_away: bool,
     status: Status,
     is_status_due: bool,
     is_status_in_flight: bool,
@@ -70,12 +76,17 @@ impl Reader {
 
     /// Returns whether a handler waits for it. It must not wait for a bystander, or a caller that may never return.
     fn sets_pace(&self, io: &Io) -> bool {
-        !self.is_keyed() || (io.is_online(&self.from) && !self.status.is_read_only)
+        !self.is_keyed() || (io.is_online(&self.from) && !self.is_away && !self.status.is_read_only)
     }
 
     /// Returns whether a part that nobody has consumed waits for it.
     fn is_caller(&self) -> bool {
         !self.status.is_read_only || self.status.is_created == Some(true)
+    }
+
+    /// Returns whether parts wait for its caller to return, once it is lost.
+    fn is_expected(&self) -> bool {
+        self.is_keyed() && self.is_caller() && self.ending.is_none()
     }
 
     /// Returns the part number that the caller must learn before anything else is sent.
@@ -172,6 +183,9 @@ impl Readers {
             request: request.id.clone(),
             is_joined,
             is_extended: matches!(request.target.as_deref(), Some(wire::SUBMIT | OPEN_STREAMS)),
+            is_relayed: false,
+            may_return: false,
+            is_away: false,
             status: Status {
                 is_created: is_joined.map(|is_joined| !is_joined),
                 ..Status::default()
@@ -205,9 +219,7 @@ impl Readers {
     /// Detaches a reader whose link has ended. Its caller may resubmit.
     pub fn lose(&mut self, io: &mut Io, id: ReaderId, reason: Undelivered) {
         if let Some(reader) = self.detach(id, reason)
-            && reader.is_keyed()
-            && reader.is_caller()
-            && reader.ending.is_none()
+            && reader.is_expected()
         {
             self.absences.note_loss(io, reader.job);
         }
@@ -246,10 +258,24 @@ impl Readers {
         };
         // A job without a key would end with its request.
         if self.all.get(&id).is_some_and(|reader| reader.is_keyed()) {
-            let answer = Answer::rejected("the caller has stopped waiting");
-            self.dismiss(io, id, answer, None);
+            self.give_up(io, id, Answer::rejected("the caller has stopped waiting"));
         }
         true
+    }
+
+    /// Dismisses a reader that takes nothing more. A replica ends a request in this way also when it has lost its client.
+    fn give_up(&mut self, io: &mut Io, id: ReaderId, answer: Answer) {
+        if let Some(reader) = self.all.get(&id)
+            && reader.may_return
+            && reader.is_expected()
+        {
+            self.absences.note_loss(io, reader.job);
+        }
+        self.dismiss(io, id, answer, None);
+    }
+
+    pub fn count(&self) -> usize {
+        self.all.len()
     }
 
     pub fn find(&self, request: &RunningId) -> Option<(ReaderId, JobId)> {
@@ -329,6 +355,25 @@ impl Readers {
         if let Some(reader) = self.all.get_mut(&id) {
             reader.status.is_created = Some(true);
         }
+    }
+
+    /// Notes whether the job existed before a reader's request, if that was not known when it was attached.
+    pub(crate) fn set_joined(&mut self, id: ReaderId, is_joined: bool) {
+        if let Some(reader) = self.all.get_mut(&id) {
+            reader.is_joined = Some(is_joined);
+        }
+    }
+
+    /// Notes that a reader is a replica's, and whether its client resubmits when it has lost its link.
+    pub fn set_relayed(&mut self, id: ReaderId, may_return: bool) {
+        if let Some(reader) = self.all.get_mut(&id) {
+            (reader.is_relayed, reader.may_return) = (true, may_return);
+        }
+    }
+
+    /// Returns whether a reader stands for a replica's client that may not control the job.
+    pub fn is_relayed_watcher(&self, id: ReaderId) -> bool {
+        (self.all.get(&id)).is_some_and(|it| it.is_relayed && it.status.is_read_only)
     }
 
     pub fn offer_all(&mut self, io: &mut Io, job: JobId, item: &Item) {
@@ -426,6 +471,16 @@ impl Readers {
             return;
         };
         reader.is_item_in_flight = false;
+        reader.is_away = reader.may_return && is_away(settlement);
+        if reader.is_away
+            && let Some((item, _)) = reader.items.front()
+        {
+            // The handler stops waiting for it, and the replica gets the part again, to answer when its client is back.
+            (self.receipts).push_back((reader.job, item.token, Err(Undelivered::PeerGone)));
+            reader.next_part = None;
+            self.due.insert(id);
+            return;
+        }
         match consumed(settlement) {
             Err(Undelivered::Evicted) if reader.is_keyed() => {
                 reader.next_part = None;
@@ -452,7 +507,7 @@ impl Readers {
             }
             Err(reason) => {
                 let error = format!("a part of the result was not delivered: {reason}");
-                self.dismiss(io, id, Answer::failed(&error), None);
+                self.give_up(io, id, Answer::failed(&error));
             }
             Ok(()) => {}
         }
@@ -507,9 +562,16 @@ impl Readers {
         if reader.items.is_empty()
             && let Some(ending) = reader.ending.take()
         {
-            let token = ending.reports.map(|purpose| io.token(purpose));
+            // A replica also acknowledges what it has only read for an HTTP client (specification, 21.3.4).
+            let reports = (ending.reports).filter(|_| !reader.is_relayed || reader.may_return);
+            let token = reports.map(|purpose| io.token(purpose));
             let answer = ending.answer.joined(reader.is_joined == Some(true));
             self.dismiss(io, id, answer, token);
         }
     }
+}
+
+fn is_away(settlement: &Settlement) -> bool {
+    matches!(settlement, Settlement::Answered(it)
+        if matches!(&it.response.outcome, Outcome::NotOk { why: Some(why) } if why == AWAY))
 }

@@ -12,9 +12,14 @@ use crate::io::Io;
 const MARK: char = '\0';
 const LOCAL: &str = "\0";
 const STRANGERS: &str = "\0*";
+/// Begins the scope of a service's user at a hub. The service's prefix and the user's scope at the replicas follow.
+const SERVICE: &str = "\0\0";
 
 /// The length of an isolated user's earlier scope, which no app id can have.
 const PADDED_BYTES: usize = AppId::MAX_BYTES + 1;
+
+/// The most bytes in the scope of a present user.
+pub(super) const MAX_BYTES: usize = MARK.len_utf8() + AppId::MAX_BYTES;
 
 /// Returns the scope of this app's own jobs, which are the local user's.
 pub const fn local() -> Text {
@@ -29,6 +34,17 @@ pub fn of(io: &Io, app: &AppId) -> Text {
         None if user.map(User::role) == Some(Role::Local) || app == io.node.app_id() => local(),
         None => Text::from_static(STRANGERS),
     }
+}
+
+/// Returns the scope that a service's user has at the hub. It keeps two services' limits apart, and the jobs' names keep their users out.
+pub fn in_service(prefix: &str, at_replica: &str) -> Text {
+    Text::format(format_args!("{SERVICE}{prefix}{at_replica}"))
+}
+
+/// Reverses [`in_service`].
+pub fn at_replica(scope: &str) -> Option<&str> {
+    let rest = scope.strip_prefix(SERVICE)?;
+    Some(&rest[rest.find(MARK)?..])
 }
 
 /// Returns the earlier scopes in which an app finds a key that its own lacks, in order.
@@ -84,9 +100,10 @@ pub fn includes(scope: Option<&Text>, other: Option<&Text>) -> bool {
 
 /// Returns whose turns and whose share of the retained outcomes a scope uses. One credential can claim every id under its prefix.
 pub fn share(scope: &Text) -> Text {
-    let is_principal = scope.trim_start_matches(MARK).starts_with("user:");
-    match scope.rfind('/').filter(|_| !is_principal) {
-        Some(slash) => Text::new(&scope[..=slash]),
+    let own = at_replica(scope).unwrap_or(scope);
+    let is_principal = own.trim_start_matches(MARK).starts_with("user:");
+    match own.rfind('/').filter(|_| !is_principal) {
+        Some(slash) => Text::new(&scope[..=scope.len() - own.len() + slash]),
         None => scope.clone(),
     }
 }
@@ -111,6 +128,13 @@ mod tests {
         let scopes = ["\0bob/1", "\0bob/*", "\0user:a/1", "\0ann"];
         let shares = scopes.map(|it| share(&Text::new(it)));
         assert_eq!(shares, ["\0bob/", "\0bob/", "\0user:a/1", "\0ann"]);
+    }
+
+    #[test]
+    fn the_users_of_a_service_have_the_shares_that_they_have_at_a_replica() {
+        let shares = ["\0user:a/1", "\0bob/1", LOCAL].map(|it| share(&in_service("api/*", it)));
+        let expected = ["\0user:a/1", "\0bob/", LOCAL].map(|it| in_service("api/*", it));
+        assert_eq!(shares, expected);
     }
 
     #[test]

@@ -206,6 +206,9 @@ pub struct JobRecord {
     /// The caller that started it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<AppId>,
+    /// The verified user that it belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// Its state.
     pub stage: JobStage,
     /// When it was submitted.

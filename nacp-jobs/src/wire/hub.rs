@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::encode;
 use super::history::JobRecord;
+use super::relay::Origin;
 
 /// The refusal of a report whose attempt is not the current one.
 pub const SUPERSEDED: &str = "superseded";
@@ -25,6 +26,9 @@ pub struct Assignment {
     pub key: Text,
     pub number: u32,
     pub parts: u64,
+    /// Only for a service's job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::ids::JobId;
 use crate::io::{Io, Outstanding, Purpose, Timer};
 use crate::owner::record::Header;
+use crate::wire::relay::Origin;
 use crate::wire::{self, RESEND_DELAY, Report};
 use unsent_log::{Due, UnsentLog};
 
@@ -21,6 +22,8 @@ pub(super) struct Attempt {
     via_gateway: bool,
     /// The hub's user.
     user: Option<User>,
+    /// Who has submitted the job to this app's service.
+    pub(super) origin: Option<Origin>,
     sequence: u64,
     /// The log text and the checkpoints that wait for the next report.
     log: UnsentLog,

@@ -15,10 +15,8 @@ use crate::owner::digest::Digest;
 use crate::owner::readers::{Conclusion, Readers};
 use crate::owner::record::{ABORTED, FORMAT, Finished, Header, Unfinished, Verdict};
 use crate::owner::{access, scope};
+use crate::wire::relay::Origin;
 use crate::wire::{self, Opening, Status};
-
-/// Larger payloads have a receive buffer of their own.
-const SHARED_BUFFER: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -170,6 +168,10 @@ impl Job {
 
     pub(super) fn attempt(&self) -> Option<&Attempt> {
         self.detail.as_ref()?.attempt.as_deref()
+    }
+
+    pub(super) fn origin(&self) -> Option<&Origin> {
+        self.attempt()?.origin.as_ref()
     }
 
     pub(super) fn attempt_mut(&mut self) -> Option<&mut Attempt> {
@@ -327,9 +329,4 @@ impl Job {
     pub(super) fn is_movable(&self) -> bool {
         self.key.is_none() && self.state == State::Queued
     }
-}
-
-/// Returns whether a payload may be a small slice of a larger receive buffer.
-pub(super) fn may_pin_buffer(payload: &Payload) -> bool {
-    payload.len() < SHARED_BUFFER
 }

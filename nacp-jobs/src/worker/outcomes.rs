@@ -104,7 +104,10 @@ impl Outcomes {
             Some(outcome) => Found::Finished(outcome.id, outcome.as_previous(keyed, now, has_run)),
             None => match self.is_evicted_fresh(&keyed.key, clock, now) {
                 Some(is_fresh) if is_fresh || keyed.mode.is_some() => Found::Evicted,
-                Some(_) | None => Found::Nothing { has_run },
+                Some(_) | None => Found::Nothing {
+                    has_run,
+                    retention: self.period,
+                },
             },
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use hashbrown::HashMap;
-use nacp_link::{HandlerCharge, Refused, Tell, Token, Undelivered};
+use nacp_link::{HandlerCharge, Refused, Tell, Token, Undelivered, UserId};
 use nacp_proto::Payload;
 
 use super::attempt::Attempt;
@@ -98,7 +98,7 @@ impl Runs {
                 .or(job.key.as_ref())
                 .cloned(),
             attempt: job.attempt().map_or(1, Attempt::number),
-            from: job.header.from.clone(),
+            from: (job.origin().map_or(&job.header.from, |it| &it.from)).clone(),
             request: job.header.id.clone(),
             headers,
             deadline: job.deadline,
@@ -110,7 +110,12 @@ impl Runs {
             },
             checkpoint: job.checkpoint().cloned(),
             mailbox: std::mem::take(&mut job.detail().mailbox),
-            user: job.user().filter(|_| job.attempt().is_none()),
+            user: match job.attempt() {
+                Some(_) => job
+                    .origin()
+                    .and_then(|it| it.user.clone().map(UserId::from_name)),
+                None => job.user(),
+            },
             policy_value: job.detail().policy_value.clone(),
             charge: job.charge.clone(),
             opening: job.detail().opening.take(),

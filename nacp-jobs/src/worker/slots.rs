@@ -13,7 +13,7 @@ use crate::effect::Effect;
 use crate::failure;
 use crate::ids::{HandlerId, IdSet, JobId};
 use crate::io::{Io, Timer};
-use crate::owner::pool::POSITION_INTERVAL;
+use crate::owner::positions::Throttle;
 use crate::owner::scope;
 use crate::stream::Streaming;
 use crate::wire::Shared;
@@ -39,8 +39,7 @@ struct Handler {
     /// The slots in use.
     busy: usize,
     queue: Queue,
-    /// Whether the last refresh of positions was too recent for another.
-    is_throttled: bool,
+    throttle: Throttle,
     streaming: Option<Streaming>,
     is_cancellable: bool,
     /// Jobs and runs that need the handler, plus one while it is registered.
@@ -81,7 +80,7 @@ impl Slots {
             limit: (limit.or_else(|| Some(shared?.count))).map(|limit| limit.max(1)),
             busy: 0,
             queue: Queue::default(),
-            is_throttled: false,
+            throttle: Throttle::default(),
             streaming: None,
             is_cancellable: false,
             users: 1,
@@ -99,6 +98,11 @@ impl Slots {
 
     pub(super) fn has_handler(&self, name: &str) -> bool {
         self.registered.contains_key(name)
+    }
+
+    #[cfg(feature = "http")]
+    pub(super) fn id_of(&self, name: &str) -> Option<HandlerId> {
+        self.registered.get(name).copied()
     }
 
     pub(super) fn set_streaming(&mut self, id: HandlerId, streaming: Streaming) {
@@ -266,9 +270,7 @@ impl Slots {
     /// Sends a user to the back, at a handler and at those that share its slots. At one that is at its own limit, it has had no turn.
     fn end_turn(&mut self, own: HandlerId, user: &User) {
         self.turns += 1;
-        let slots = self.sharing.slots_of(own).into_iter();
-        let sharers = slots.flat_map(|slots| self.sharing.handlers(slots));
-        for id in sharers.chain([own]) {
+        for id in self.sharing.sharers(own).chain([own]) {
             if let Some(handler) = self.handlers.get_mut(&id)
                 && (id == own || handler.has_slot())
             {
@@ -278,11 +280,8 @@ impl Slots {
         }
     }
 
-    /// Returns the handlers that share slots with this one, including itself, or none.
     fn sharers(&self, id: HandlerId) -> impl Iterator<Item = &Handler> {
-        let slots = self.sharing.slots_of(id).into_iter();
-        let ids = slots.flat_map(|slots| self.sharing.handlers(slots));
-        ids.filter_map(|id| self.handlers.get(&id))
+        (self.sharing.sharers(id)).filter_map(|id| self.handlers.get(&id))
     }
 
     /// Returns how many of the slots that a handler shares are not in use.
@@ -315,20 +314,14 @@ impl Slots {
 
     /// Returns the queue positions to publish now.
     pub(super) fn refresh_positions(&mut self, io: &mut Io, id: HandlerId) -> Vec<(JobId, u64)> {
-        let Some(handler) = self.handlers.get_mut(&id).filter(|it| !it.is_throttled) else {
-            return Vec::new();
-        };
-        let places = handler.queue.refresh();
-        if !places.is_empty() {
-            handler.is_throttled = true;
-            io.wake_after(POSITION_INTERVAL, Timer::Positions(id));
-        }
-        places
+        self.handlers.get_mut(&id).map_or_default(|it| {
+            (it.throttle).pass(io, || it.queue.refresh(), || Timer::Positions(id))
+        })
     }
 
     pub(super) fn handle_positions_due(&mut self, id: HandlerId) {
         if let Some(handler) = self.change(id) {
-            handler.is_throttled = false;
+            handler.throttle.end();
         }
     }
 

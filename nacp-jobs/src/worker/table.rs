@@ -15,6 +15,7 @@ use crate::owner::clock::WallClock;
 use crate::owner::index::KeyIndex;
 use crate::owner::readers::Readers;
 use crate::owner::record::{FORMAT, Header, Unfinished};
+use crate::owner::tally::Tally;
 use crate::owner::{admission, scope};
 use crate::wire::status::{JobInfo, JobState, is_listable};
 
@@ -23,7 +24,7 @@ pub(super) struct JobTable {
     jobs: BTreeMap<JobId, Box<Job>>,
     by_key: KeyIndex,
     /// The number of unfinished keyed jobs that each caller has started.
-    by_caller: HashMap<AppId, usize>,
+    by_caller: Tally,
     /// The latest submission time issued or restored.
     last_since: u64,
     max_jobs: usize,
@@ -35,7 +36,7 @@ impl JobTable {
         Self {
             jobs: BTreeMap::new(),
             by_key: KeyIndex::default(),
-            by_caller: HashMap::new(),
+            by_caller: Tally::default(),
             last_since: 0,
             max_jobs: config.max_jobs,
             max_jobs_per_caller: config.max_jobs_per_caller,
@@ -44,7 +45,7 @@ impl JobTable {
 
     /// Refuses a keyed job that would exceed a limit.
     pub(super) fn check_limits(&self, caller: &AppId) -> Result<(), Answer> {
-        let of_caller = self.by_caller.get(caller).copied().unwrap_or(0);
+        let of_caller = self.by_caller.of(caller);
         let limits = [
             ("max_jobs_per_caller", of_caller, self.max_jobs_per_caller),
             ("max_jobs", self.by_key.len(), self.max_jobs),
@@ -99,7 +100,7 @@ impl JobTable {
         self.last_since = self.last_since.max(job.header.since);
         if let Some(key) = job.job_key() {
             self.by_key.insert(&key, id);
-            *self.by_caller.entry(job.caller()).or_default() += 1;
+            self.by_caller.add(job.caller());
         }
         self.jobs.insert(id, Box::new(job));
         id
@@ -109,8 +110,7 @@ impl JobTable {
         let job = self.jobs.remove(&id)?;
         if let Some(key) = job.job_key() {
             self.by_key.remove(&key, id);
-            let caller = self.by_caller.entry(job.caller());
-            caller.and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));
+            self.by_caller.remove(job.caller());
         }
         Some(job)
     }

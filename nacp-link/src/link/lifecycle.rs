@@ -173,10 +173,13 @@ impl Link {
         self.cx.visits.is_some()
     }
 
-    /// Adds to the number of open HTTP requests, and returns it.
-    pub(crate) fn count_visits(&mut self, change: i32) -> u32 {
+    /// Adds to the number of open HTTP requests.
+    pub(crate) fn count_visits(&mut self, change: i32) {
         self.cx.visits = (self.cx.visits).map(|open| open.saturating_add_signed(change));
-        self.cx.visits.unwrap_or(0)
+    }
+
+    pub(crate) fn is_visited(&self) -> bool {
+        self.cx.visits.is_some_and(|open| open > 0)
     }
 
     /// Cancels a request of the app, or gives up one of our messages.

@@ -35,7 +35,8 @@ pub struct SegmentLimits {
 impl Link {
     pub(crate) fn segment_limits(&self) -> Option<SegmentLimits> {
         let config = &self.cx.config;
-        let envelope = ENVELOPE + config.app_id.as_str().len() + self.cx.app.as_str().len();
+        let envelope =
+            ENVELOPE + config.id_at(&self.cx.app).as_str().len() + self.cx.app.as_str().len();
         // Exempt records count against `max_requests`.
         let count = match is_exempt(&self.cx) {
             true => config.queue_max_count.min(config.max_requests),

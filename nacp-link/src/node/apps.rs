@@ -92,9 +92,22 @@ impl<'a> Apps<'a> {
         self.node.config.reconnect_grace
     }
 
-    /// Returns this node's own declarations as a register carries them.
-    pub const fn own_brief_decl(self) -> &'a Decl {
-        &self.node.brief_decl
+    /// Returns this node's own declarations as a register with this app carries them.
+    pub fn own_brief_decl(self, at: &AppId) -> &'a Decl {
+        match self.node.config.has_alias_at(at) {
+            true => &self.node.alias_decl,
+            false => &self.node.brief_decl,
+        }
+    }
+
+    /// Returns the id that this node has at one app in place of its own.
+    pub fn alias(self) -> Option<&'a crate::alias::Alias> {
+        self.node.config.alias.as_ref()
+    }
+
+    /// Returns whether an app's link carries HTTP requests.
+    pub fn is_visit(self, app: &AppId) -> bool {
+        self.node.links.of(app).is_some_and(Link::is_visit)
     }
 
     /// Returns a counter that changes whenever anything arrives from an app: a message of any type, more bytes of an
@@ -152,6 +165,11 @@ pub struct AppsMut<'a> {
 }
 
 impl AppsMut<'_> {
+    /// Replaces what this node declares under its [alias](Apps::alias).
+    pub fn set_alias_decl(self, decl: Decl) {
+        self.node.alias_decl = decl;
+    }
+
     /// Replaces the declarations of a linked app. Returns `false`, and changes nothing, if the app has not identified itself
     /// or `decl` exceeds [`Config::max_decl_bytes`](crate::Config::max_decl_bytes).
     pub fn set_peer_decl(self, now: Instant, app: &AppId, decl: Decl) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use nacp_proto::Decl;
 use slotmap::SlotMap;
 
 use super::ending::Phase;
@@ -37,6 +38,7 @@ impl Node {
         let brief_decl = declarations::in_brief(&config.decl);
         declarations::check(&brief_decl, &config)?;
         let mut out = Out::new(config.app_id.clone(), (now, unix_ms), seed);
+        out.alias.clone_from(&config.alias);
         let fabric = (config.is_gateway && config.has_fabric).then(|| Fabric::new(&mut out));
         let memory = Memory::new(&config);
         out.sharing = memory.sharing();
@@ -50,6 +52,7 @@ impl Node {
             instance: out.begin_instance(),
             config: Arc::new(config),
             brief_decl,
+            alias_decl: Decl::default(),
             out,
             peers: SlotMap::with_key(),
             admission: Admission::default(),

@@ -28,7 +28,7 @@ impl Node {
             link.liveness_mut().count_other_input();
             if is_receipt_due {
                 if link.session().is_native() {
-                    known.send_receipt((&self.config.app_id, link.app()), &mut self.out);
+                    known.send_receipt((self.config.id_at(link.app()), link.app()), &mut self.out);
                 }
                 self.announce_transfer(peer, key);
             }

@@ -74,7 +74,7 @@ impl Node {
             return false;
         };
         !matches!(body, Body::Register(_))
-            && *to == self.config.app_id
+            && to == self.config.id_at(from)
             && self.links.get(link).is_some_and(|link| link.app() == from)
     }
 
@@ -157,7 +157,7 @@ impl Node {
             link.liveness_mut().hear(self.out.now());
             link.app() == from
         });
-        let is_ours = *to == self.config.app_id;
+        let is_ours = to == self.config.id_at(from);
         let is_register = inbound.decoded.message_type() == Some(MessageType::Register);
         let is_compact = Compact::matches(&inbound.bytes);
         match (is_own, is_ours) {

@@ -41,7 +41,7 @@ impl Node {
             // It may have been one before it was restarted.
             return self.gateways.remove(key);
         }
-        if link.own_peer().is_none() {
+        if link.own_peer().is_none() || self.config.has_alias_at(link.app()) {
             return;
         }
         self.gateways.insert(key);
@@ -79,7 +79,8 @@ impl Node {
     }
 
     fn open_behind_gateway(&mut self, app: &AppId) -> Result<LinkKey, Undelivered> {
-        if self.gateways.all().is_empty() || app.is_any() || !self.is_running() {
+        let is_direct_only = app.is_any() || self.config.has_alias_at(app);
+        if self.gateways.all().is_empty() || is_direct_only || !self.is_running() {
             return Err(Undelivered::NoRoute);
         }
         let key = self.open_link(app, false).ok_or(Undelivered::NoRoute)?;

@@ -82,17 +82,18 @@ impl Visits<'_> {
 
     /// Ends a visit that has [begun](Self::begin).
     pub fn end(mut self, peer: PeerId) {
-        if let Some((key, link)) = self.link(peer)
-            && link.count_visits(-1) == 0
-        {
+        let Some((key, link)) = self.link(peer) else {
+            return;
+        };
+        link.count_visits(-1);
+        if !link.is_visited() {
             self.node.admitted.set_value(key, None);
         }
     }
 
     /// Returns whether a visit has begun on the link and has not ended.
     pub fn is_visited(mut self, peer: PeerId) -> bool {
-        self.link(peer)
-            .is_some_and(|(_, link)| link.count_visits(0) > 0)
+        self.link(peer).is_some_and(|(_, link)| link.is_visited())
     }
 
     /// Handles a visit's request, whose handler gets the `value` of that visit's admission. Drain the events before the next one.

@@ -62,7 +62,12 @@ impl Out {
 
     #[inline]
     pub(crate) fn message(&self, id: MessageId, to: &AppId, body: Body) -> Message {
-        self.message_from(id, (&self.app, to), body)
+        self.message_from(id, (self.own_id_at(to), to), body)
+    }
+
+    #[inline]
+    pub(super) fn own_id_at(&self, app: &AppId) -> &AppId {
+        crate::alias::id_at(&self.app, self.alias.as_ref(), app)
     }
 
     #[inline]

@@ -129,7 +129,7 @@ impl Out {
         Subject {
             envelope: Envelope {
                 id,
-                from: self.app.clone(),
+                from: self.own_id_at(to).clone(),
                 to: to.clone(),
                 time: None,
             },

@@ -57,10 +57,14 @@ pub enum RequestError {
     /// The result cannot be deserialized as the requested type.
     #[error("cannot read the result: {0}")]
     Decode(PayloadReadError),
-    /// The worker accepted the job and no longer has it: its outcome expired before this caller returned, the store was
-    /// replaced, or the key has succeeded and its result was evicted. The job was not run again.
+    /// The worker accepted the job and no longer has it: its outcome expired before this caller returned, or the key has
+    /// succeeded and its result was evicted. The job was not run again.
     #[error("expired: {0}")]
     Expired(Rejection),
+    /// A worker accepted the job, and the one that now has its name has no record of it: it is another server with its own store, or
+    /// the store was replaced. The job may still run at the first, and was not started again.
+    #[error("unknown here: {0}")]
+    UnknownHere(Rejection),
     /// The timeout expired, and this was the last refusal: of a load-balanced request, or of this app by one behind a gateway. A later
     /// attempt may still be handled.
     ///
@@ -106,6 +110,7 @@ impl RequestError {
             | Self::Failed(rejection)
             | Self::Panicked(rejection)
             | Self::Aborted(rejection)
+            | Self::UnknownHere(rejection)
             | Self::Expired(rejection) => Some(rejection),
             Self::App(_)
             | Self::Encode(_)
@@ -160,6 +165,7 @@ impl RequestError {
             | Self::Panicked(_)
             | Self::Aborted(_)
             | Self::Expired(_)
+            | Self::UnknownHere(_)
             | Self::Decode(_) => None,
         }
     }
@@ -216,6 +222,9 @@ impl From<Rejection> for RequestError {
     fn from(rejection: Rejection) -> Self {
         match FailureClass::of(rejection.why.as_deref(), &rejection.payload) {
             FailureClass::NotFound => Self::NotFound(rejection),
+            FailureClass::Expired if rejection.is_of_kind(Failure::UNKNOWN_HERE) => {
+                Self::UnknownHere(rejection)
+            }
             FailureClass::Expired => Self::Expired(rejection),
             FailureClass::Refused => Self::Refused(rejection),
             FailureClass::Panicked => Self::Panicked(rejection),

@@ -15,7 +15,7 @@ use super::{Handler, Sequential, SkipAbandoned, Timed, Wrappable};
 use crate::driver::Driver;
 use crate::driver::options::Middleware;
 use crate::executor::SharedHandler;
-use crate::serving::table::{Handlers, entries};
+use crate::serving::table::{Handlers, Registered, entries};
 
 /// A handler with its entry in the declaration.
 #[non_exhaustive]
@@ -127,9 +127,12 @@ pub(crate) fn register(
     let mut shared = HashMap::new();
     for new in handlers {
         let is_cancellable = new.is_cancellable();
-        let (handler, entry) = (new.wrapped(middleware), new.entry);
-        #[cfg(feature = "http")]
-        table.set_signature(new.kind, entry.name.clone(), new.signature);
+        let handler = Registered {
+            handler: new.wrapped(middleware),
+            #[cfg(feature = "http")]
+            signature: new.signature,
+        };
+        let entry = new.entry;
         if new.kind == RequestKind::Ability {
             table.add_ability(entry, handler);
             continue;

@@ -40,11 +40,10 @@ impl Seat {
         let (channel, source) = driver.amend(channel);
         let (is_local, headers) = (channel.is_local(), channel.peer_headers().clone());
         let (_, remote, proof) = channel.into_parts();
-        let app =
-            link::id_of(getrandom::u64().map_err(|why| Problem::unavailable(why.to_string()))?)?;
         let (party, listed, terms) = if driver.options.policy.is_some() {
+            let number = getrandom::u64().map_err(|why| Problem::unavailable(why.to_string()))?;
             let applicant = Applicant {
-                app,
+                app: link::id_of(number)?,
                 decl: Decl::default(),
                 is_gateway: false,
                 auth: None,
@@ -65,7 +64,7 @@ impl Seat {
             let party = party.ok_or_else(|| refusal(Reason::LimitReached))?;
             (party, Some(listed), Some(admission.terms))
         } else {
-            (Party::of(&app, source, is_local, None), None, None)
+            (Party::Source(source, None, is_local), None, None)
         };
         Ok(Self {
             is_alone: matches!(party, Party::Request(_)),

@@ -21,6 +21,10 @@ impl<R: Rights> Rights for DenyOnPanic<R> {
         catch_unwind(AssertUnwindSafe(|| self.0.allow_offer(app, name))).unwrap_or(Some(false))
     }
 
+    fn allow_replica(&self, app: &AppId, prefix: &str) -> Option<bool> {
+        catch_unwind(AssertUnwindSafe(|| self.0.allow_replica(app, prefix))).unwrap_or(Some(false))
+    }
+
     fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
         // Under another owner, a key would run again.
         let ruling = || {

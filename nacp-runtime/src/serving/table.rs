@@ -15,15 +15,18 @@ use crate::executor::run_state::Run;
 use crate::executor::{DynHandler, SharedHandler};
 
 pub(crate) struct Handlers<H> {
-    abilities: HashMap<Text, SharedHandler<H>>,
+    abilities: HashMap<Text, Registered<H>>,
     /// Includes removed handlers that still have jobs.
-    jobs: HashMap<HandlerId, SharedHandler<H>>,
+    jobs: HashMap<HandlerId, Registered<H>>,
     decl: Decl,
     /// The declared jobs that are a hub's, and have no handler here.
     reserved: HashSet<Text>,
-    /// By name, those of the ability and of the job.
+}
+
+pub(crate) struct Registered<H> {
+    pub(crate) handler: SharedHandler<H>,
     #[cfg(feature = "http")]
-    signatures: HashMap<Text, [Signature; 2]>,
+    pub(crate) signature: Signature,
 }
 
 impl<H> Handlers<H> {
@@ -33,8 +36,6 @@ impl<H> Handlers<H> {
             jobs: HashMap::new(),
             decl: Decl::default(),
             reserved: HashSet::new(),
-            #[cfg(feature = "http")]
-            signatures: HashMap::new(),
         }
     }
 
@@ -42,27 +43,31 @@ impl<H> Handlers<H> {
         self.decl.clone()
     }
 
-    pub(crate) fn add_ability(&mut self, entry: Entry, handler: SharedHandler<H>) {
+    pub(crate) fn add_ability(&mut self, entry: Entry, handler: Registered<H>) {
         self.abilities.insert(entry.name.clone(), handler);
         self.decl.abilities.push(entry);
     }
 
-    pub(crate) fn add_job(&mut self, entry: Entry, id: HandlerId, handler: SharedHandler<H>) {
+    pub(crate) fn add_job(&mut self, entry: Entry, id: HandlerId, handler: Registered<H>) {
         self.jobs.insert(id, handler);
         self.decl.events.push(entry);
     }
 
-    #[cfg(feature = "http")]
-    pub(crate) fn set_signature(&mut self, kind: RequestKind, name: Text, signature: Signature) {
-        self.signatures.entry(name).or_default()[usize::from(kind == RequestKind::Event)] =
-            signature;
-    }
-
     /// Returns the signature of the ability with this name, if there is one, and that of the job.
     #[cfg(feature = "http")]
-    pub(crate) fn signatures(&self, name: &str) -> (Option<Signature>, Signature) {
-        let [call, job] = self.signatures.get(name).copied().unwrap_or_default();
-        (self.abilities.contains_key(name).then_some(call), job)
+    pub(crate) fn signatures(
+        &self,
+        name: &str,
+        job: Option<HandlerId>,
+    ) -> (Option<Signature>, Signature) {
+        let (call, job) = (
+            self.abilities.get(name),
+            job.and_then(|id| self.jobs.get(&id)),
+        );
+        (
+            call.map(|it| it.signature),
+            job.map_or_default(|it| it.signature),
+        )
     }
 
     /// Returns `None` if there is no such handler. A job's stays until it is [released](Self::release), and an ability's is returned.
@@ -72,15 +77,11 @@ impl<H> Handlers<H> {
         name: &str,
     ) -> Option<Option<SharedHandler<H>>> {
         let removed = match kind {
-            RequestKind::Ability => Some(self.abilities.remove(name)?),
+            RequestKind::Ability => Some(self.abilities.remove(name)?.handler),
             RequestKind::Event if self.contains(kind, name) && !self.is_reserved(name) => None,
             RequestKind::Event => return None,
         };
         entries(&mut self.decl, kind).retain(|entry| entry.name != name);
-        #[cfg(feature = "http")]
-        if !self.contains(RequestKind::Ability, name) && !self.contains(RequestKind::Event, name) {
-            self.signatures.remove(name);
-        }
         Some(removed)
     }
 
@@ -103,17 +104,20 @@ impl<H> Handlers<H> {
     pub(crate) fn of_request(&self, request: &Requested) -> SharedHandler<H> {
         let (kind, name) = (request.kind, request.target.as_deref());
         let ability = name.filter(|_| kind == RequestKind::Ability);
-        let handler = ability.and_then(|name| self.abilities.get(name).cloned());
+        let handler = ability.and_then(|name| Some(Arc::clone(&self.abilities.get(name)?.handler)));
         handler.unwrap_or_else(|| self.not_found(kind, name.unwrap_or_default()))
     }
 
     pub(crate) fn of_job(&self, start: &Start) -> SharedHandler<H> {
-        let handler = self.jobs.get(&start.handler).cloned();
+        let handler = self
+            .jobs
+            .get(&start.handler)
+            .map(|it| Arc::clone(&it.handler));
         handler.unwrap_or_else(|| self.not_found(RequestKind::Event, &start.name))
     }
 
     pub(crate) fn release(&mut self, id: HandlerId) -> Option<SharedHandler<H>> {
-        self.jobs.remove(&id)
+        Some(self.jobs.remove(&id)?.handler)
     }
 
     pub(crate) fn contains(&self, kind: RequestKind, name: &str) -> bool {

@@ -48,7 +48,7 @@ impl Pass {
     /// then stands.
     pub(crate) fn record(&self, admission: &Admission, is_revision: bool) -> Option<Party> {
         let (Applicant { app, is_local, .. }, terms) = (&self.applicant, &admission.terms);
-        let party = Party::of(app, self.source, *is_local, Some(terms));
+        let party = Party::of(app, self.source, *is_local, terms);
         let mut state = self.state.lock();
         if is_revision || state.party.is_none() {
             (state.expiry, state.value) = (terms.expiry, terms.value.clone());

@@ -106,9 +106,7 @@ impl Writer {
                 (format!("event: result\nid: {LAST_ID}\n"), result)
             }
             Update::End(Err(problem), _) => return self.fail(&problem).await,
-            Update::End(Ok(_), _) | Update::Writable | Update::Unfinished => {
-                return b":\n\n".into();
-            }
+            Update::End(Ok(_), _) | Update::Writable => return b":\n\n".into(),
         };
         match self.visit.json_of(payload).await {
             Ok(json) => event(&fields, &json),

@@ -98,6 +98,8 @@ pub enum Workload {
     J5,
     /// A hub that retains 1,000,000 finished jobs.
     J6,
+    /// J3 from 20 users, through an HTTP server.
+    J7,
 }
 
 impl Workload {
@@ -188,6 +190,7 @@ impl Workload {
             Workload::J4 => "j4",
             Workload::J5 => "j5",
             Workload::J6 => "j6",
+            Workload::J7 => "j7",
         }
     }
 }
@@ -397,6 +400,7 @@ impl PeerId {
             (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
                 Some("it measures the hub")
             }
+            (NacpJobs, Workload::J7) => Some("it measures a service whose jobs are at a hub"),
             (NacpHubSecured, Workload::J5 | Workload::J6) => Some("its store is nacp-hub's"),
             (GrpcStream, Workload::N2) => Some("its streams end with their connection"),
             (NacpStream | GrpcStream, _) if workload.needs_streams() => None,

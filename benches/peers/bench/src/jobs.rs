@@ -2,6 +2,7 @@
 
 mod backlog;
 mod bullmq;
+mod http;
 pub mod nacp;
 mod retained;
 
@@ -33,7 +34,7 @@ impl Load {
     fn of(workload: Workload, scale: f64) -> Result<Self> {
         let (count, callers, slots) = match workload {
             Workload::J1 => (1_000.0, 1, 64),
-            Workload::J2 | Workload::J3 => (6_000.0, 64, 64),
+            Workload::J2 | Workload::J3 | Workload::J7 => (6_000.0, 64, 64),
             Workload::J4 => (1_500.0, 64, 1),
             other => bail!("{} has no callers", other.name()),
         };
@@ -43,7 +44,7 @@ impl Load {
             count,
             callers,
             slots,
-            has_random_keys: workload == Workload::J3,
+            has_random_keys: matches!(workload, Workload::J3 | Workload::J7),
         })
     }
 }
@@ -52,6 +53,10 @@ pub async fn run(peer: PeerId, workload: Workload, flavor: Flavor, scale: f64) -
     let metrics = match (peer, workload) {
         (_, Workload::J5) => backlog::run(peer, flavor, scale).await?,
         (_, Workload::J6) => retained::run(peer, flavor, scale).await?,
+        (PeerId::Bullmq | PeerId::BullmqPostgres, Workload::J7) => {
+            bullmq::run_over_http(peer, Load::of(workload, scale)?).await?
+        }
+        (_, Workload::J7) => nacp::run_over_http(peer, flavor, Load::of(workload, scale)?).await?,
         (PeerId::Bullmq | PeerId::BullmqPostgres, _) => {
             bullmq::run(peer, Load::of(workload, scale)?)?
         }

@@ -178,6 +178,7 @@ const COLUMNS: &[Column] = &[
     column("j6_mib", Workload::J6, "J6 peak MiB"),
     column("j6_restart_s", Workload::J6, "J6 restart s"),
     column("j6_restarted_mib", Workload::J6, "J6 peak MiB, restarted"),
+    column("j7_jobs_s", Workload::J7, "J7 jobs/s"),
 ];
 
 const fn column(metric: &'static str, workload: Workload, title: &'static str) -> Column {

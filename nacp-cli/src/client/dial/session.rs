@@ -452,7 +452,7 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
         } else if matches!(error, RequestError::Expired(_)) {
             let hint = "the earlier job may have run; to run this one, use a new key, or free an evicted one with `nacp-cli delete KEY`";
             failure.hint = Some(hint.to_owned());
-        } else if let Some(kind @ "dependency-failed") = failure.kind() {
+        } else if let Some(kind @ ("dependency-failed" | "unknown-here")) = failure.kind() {
             failure.hint = reasons::find(kind).map(|known| known.advice.to_owned());
         } else if why == "processor-rejected" {
             let hint = match failure.kind() {

@@ -26,6 +26,8 @@ pub(crate) struct Record {
     name: String,
     key: Option<String>,
     from: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
     pub(crate) stage: JobStage,
     place: Option<u64>,
     submitted_at_ms: Option<u64>,
@@ -67,6 +69,7 @@ impl From<JobRecord> for Record {
             name: job.name,
             key: job.key,
             from: job.from.map(|app| app.as_str().to_owned()),
+            user: job.user,
             stage: job.stage,
             place: job.place,
             submitted_at_ms: job.submitted_at,
@@ -95,6 +98,7 @@ impl From<JobInfo> for Record {
             name: job.name,
             key: job.key,
             from: Some(job.from.as_str().to_owned()),
+            user: job.user,
             stage,
             place,
             submitted_at_ms: None,
@@ -132,7 +136,10 @@ impl Record {
             .retried_by
             .as_ref()
             .map(|app| format!("retried by {app}"));
-        let mut parts: Vec<_> = self.status(meter).into_iter().chain(retried).collect();
+        // An app id is no news, whereas a principal's jobs come from many.
+        let user = self.user.iter().filter(|it| it.starts_with("user:"));
+        let user = user.map(|it| format!("of {it}"));
+        let mut parts = Vec::from_iter(self.status(meter).into_iter().chain(retried).chain(user));
         let reason = self.wait_reason.as_deref();
         parts.extend(self.scheduling.phrases(self.stage.is_finished(), reason));
         (!parts.is_empty()).then(|| parts.join("; "))

@@ -60,6 +60,13 @@ pub(super) const KINDS: &[Known] = &[
         advice: "to run the job again, free its key with `nacp-cli delete`; a hub's `keep-results`, `max-results` and `max-result-bytes` limit what it retains",
     },
     Known {
+        word: "unknown-here",
+        met: Met::Answer,
+        meaning: "The `kind` of a failure: the app has no record of a job that an app of its name has accepted.",
+        heals: "Only if the request reaches the server that has the job.",
+        advice: "the job may still run where it was accepted; servers of one name share their jobs only with `jobs_at`",
+    },
+    Known {
         word: "quarantined",
         met: Met::Answer,
         meaning: "The `kind` of a failure: the worker has stored the job, but cannot run it.",

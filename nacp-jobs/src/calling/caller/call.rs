@@ -13,6 +13,7 @@ use crate::decision::{Repeat, Routing};
 use crate::effect::Effect;
 use crate::ids::CallId;
 use crate::io::{Alarm, Io, Outstanding, Purpose, Timer};
+use crate::wire::relay::{RELAY, Relayed};
 use crate::wire::status::JobState;
 use crate::wire::{self, Mode, Resubmit, Status, Submit};
 
@@ -83,6 +84,7 @@ pub(super) struct Call {
     pub(super) submission: Submission,
     pub(super) repeat: Repeat,
     pub(super) deadlines: Deadlines,
+    since: Instant,
 
     // The present request.
     pub(super) request: Option<Outstanding>,
@@ -137,6 +139,7 @@ impl Call {
                 timeout: request.limit.and_then(|limit| io.now.checked_add(limit)),
                 ..Deadlines::default()
             },
+            since: io.now,
             submission,
             request: None,
             form: Form::Own,
@@ -223,12 +226,24 @@ impl Call {
         };
         let mode = self.mode(io);
         // A job with options has no other form, since a peer would run it without them.
-        let may_mark = self.submission.options.is_some() || io.is_native(&request.to);
+        let may_mark = self.submission.needs_hub() || io.is_native(&request.to);
         if self.form != Form::Unmarked {
             self.form = mode.filter(|_| may_mark).map_or(Form::Own, Form::Marked);
         }
         if self.submission.has_streams {
             request.target = OPEN_STREAMS.into();
+        } else if let Some(relayed) = &self.submission.relayed {
+            // The client's own mode stands until the hub has accepted the job, and an abort always does.
+            let mode = match (relayed.mode, mode) {
+                (own @ Some(_), None | Some(Mode::Reattach)) | (own @ Some(Mode::Abort), _) => own,
+                (_, mode) => mode,
+            };
+            let relayed = wire::encode(&Relayed {
+                mode,
+                ..(**relayed).clone()
+            });
+            request.target = RELAY.into();
+            request.payload = Payload::array(&[relayed, request.payload]);
         } else if let Some(options) = &self.submission.options {
             let submit = Submit {
                 name: std::mem::replace(&mut request.target, wire::SUBMIT.into()),
@@ -244,6 +259,7 @@ impl Call {
                 mode,
                 id: self.submission_id(io, id),
                 retry: self.retry,
+                age_ms: (mode == Mode::Join).then(|| (io.now - self.since).as_millis() as u64),
             };
             request.payload = Payload::array(&[wire::encode(&mark), request.payload]);
         } else if matches!(mode, Some(Mode::Join | Mode::Abort)) {

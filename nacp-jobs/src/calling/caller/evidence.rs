@@ -104,7 +104,7 @@ impl Call {
             let is_foreign = !self.is_native && !io.is_native(self.worker());
             return (is_foreign || refusal.is_some()).then(failure::no_streams);
         }
-        refusal.filter(|_| self.submission.options.is_some() && response.is_joined.is_none())
+        refusal.filter(|_| self.submission.needs_hub() && response.is_joined.is_none())
     }
 
     /// Returns whether a request of another form may get a different response (specification, 15.3.8 and 15.3.9).
@@ -142,7 +142,7 @@ impl Call {
         matches!(&response.outcome, Verdict::NotOk { why } if failure::is_ambiguous(why.as_deref(), &response.payload))
             && response.is_joined.is_none()
             && self.form.mode().is_some()
-            && self.submission.options.is_none()
+            && !self.submission.needs_hub()
     }
 
     /// Returns whether the job was aborted, and no worker has it.

@@ -177,15 +177,12 @@ impl Caller {
         }
     }
 
-    pub(crate) fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload) {
+    pub(crate) fn handle_status(&mut self, io: &mut Io, id: CallId, status: Status) {
         let Some(call) = self.calls.get_mut(&id) else {
             return;
         };
         let was_movable = call.status.is_movable;
-        call.status = payload.decode().unwrap_or_else(|_| Status {
-            is_accepted: true,
-            ..Status::default()
-        });
+        call.status = status;
         call.note_created(io, id, call.status.is_created);
         if let Some(interval) = call.status.probe_ms
             && let Some(calls) = self.by_worker.get_mut(call.worker())

@@ -29,7 +29,8 @@ impl Caller {
         let Some(call) = self.calls.get_mut(&id) else {
             return;
         };
-        let (worker, ends_request) = (call.worker().clone(), call.only_follows());
+        let ends_request = call.only_follows() || call.submission.relayed.is_some();
+        let worker = call.worker().clone();
         let Some(signals) = call.signals.take_confirmed() else {
             if ends_request {
                 io.abandon_job(&worker, &request);

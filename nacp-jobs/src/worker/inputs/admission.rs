@@ -12,9 +12,9 @@ use crate::io::{Io, after};
 use crate::owner::admission::{self, Admission, Found};
 use crate::owner::keyed::Keyed;
 use crate::owner::{access, scope};
-use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached};
+use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached, may_pin_buffer};
 use crate::worker::Worker;
-use crate::worker::job::{Job, may_pin_buffer};
+use crate::worker::job::Job;
 use crate::worker::state::{Input, State};
 
 /// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
@@ -59,6 +59,14 @@ impl Worker {
                 None => self.outcomes.contains(&key),
             }
         })
+    }
+
+    /// Returns whether a key is for one of the handlers without streams, and has neither a job nor an outcome here.
+    pub(crate) fn lacks(&self, key: &JobKey) -> bool {
+        self.slots.has_handler(&key.name)
+            && self.slots.check_keyed(&key.name).is_ok()
+            && self.jobs.find(key).is_none()
+            && !self.outcomes.contains(key)
     }
 
     /// Returns what an app's key means: a job in its own scope or else in an earlier one, or the job that it would start.

@@ -10,6 +10,7 @@ use crate::owner::access;
 use crate::owner::argument;
 use crate::owner::digest::Digest;
 use crate::owner::keyed::check_key;
+use crate::service;
 use crate::wire::{Assignment, Lease, Leased, detached};
 use crate::worker::Worker;
 use crate::worker::attempt::Attempt;
@@ -27,12 +28,19 @@ impl Worker {
             argument::split(&request.payload)?;
         check_key(&key).and_then(|()| check_key(&assignment.key))?;
         let hub = &request.from;
-        let mut job_key = access::scoped(io, hub, assignment.name, assignment.key.clone());
-        if !access::allows_by_key(io, hub, JobAction::Start, &job_key, None) {
+        // The rights have been asked about a service's job when it was submitted.
+        let own = service::handler_of(io, hub, &assignment.name);
+        let (is_own, name) = (own.is_some(), own.unwrap_or(assignment.name));
+        let mut job_key = access::scoped(io, hub, name, assignment.key.clone());
+        if !is_own && !access::allows_by_key(io, hub, JobAction::Start, &job_key, None) {
             return Err(failure::forbidden());
         }
         self.shutdown.check_serving()?;
-        self.check_capacity(io, request, &job_key.name)?;
+        match is_own {
+            // The hub has counted it against its user, and is not its caller.
+            true => self.slots.check_keyed(&job_key.name)?,
+            false => self.check_capacity(io, request, &job_key.name)?,
+        }
         job_key.key = key.clone();
         if self.hubs.find(hub, key.clone()).is_some() || self.jobs.find(&job_key).is_some() {
             return Err(Answer::not_ok("key-in-use", Payload::empty()));
@@ -42,7 +50,8 @@ impl Worker {
         record.header.parts = assignment.parts;
         // The hub re-attaches without an argument, so none has to match.
         let mut job = Job::keyed(job_key, Some(Digest::default()), record);
-        let attempt = Attempt::new(io, hub, assignment.key, assignment.number);
+        let mut attempt = Attempt::new(io, hub, assignment.key, assignment.number);
+        attempt.origin = assignment.origin.filter(|_| is_own);
         job.detail().attempt = Some(Box::new(attempt));
         let id = self.insert_requested(io, request, job);
         self.hubs.insert(hub, key, id);
@@ -62,13 +71,19 @@ impl Worker {
                 self.release_attempt(io, id);
             }
         }
-        let (attempts, shared) = match lease.list {
+        let (mut attempts, mut shared) = match lease.list {
             true => (
                 self.hubs.describe(io, hub, &self.jobs),
                 self.slots.describe_shared(),
             ),
             false => (Vec::new(), Vec::new()),
         };
+        if let Some(prefix) = service::prefix_at(io, hub) {
+            let held = attempts.iter_mut().map(|it| &mut it.name);
+            for name in held.chain(shared.iter_mut().flat_map(|it| &mut it.names)) {
+                *name = service::qualify(&prefix, name);
+            }
+        }
         Leased {
             is_accepting: self.shutdown.is_serving(),
             attempts,

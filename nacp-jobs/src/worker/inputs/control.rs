@@ -11,6 +11,7 @@ use crate::io::{Io, Purpose, Timer};
 use crate::owner::controls::{Operator, PendingControl};
 use crate::owner::record::Field;
 use crate::wire::Control;
+use crate::wire::relay::Origin;
 use crate::wire::status::JobInfo;
 use crate::worker::Worker;
 use crate::worker::job::Job;
@@ -150,6 +151,15 @@ impl Worker {
         let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
+        let (signal, mut charge) = match job.origin() {
+            Some(Origin { from, user }) => {
+                (self.unread).admit(io, user.as_ref().unwrap_or(from).clone(), signal)
+            }
+            None => {
+                let account = io.node.memory().account_of(from);
+                (signal, account.map(|account| account.charge(Mailbox::COST)))
+            }
+        };
         let is_abort = signal == Signal::Abort;
         if is_abort && job.has_succeeded() {
             job.is_abort_deferred = true;
@@ -162,11 +172,6 @@ impl Worker {
         if is_ignored {
             return;
         }
-        let mut charge = io
-            .node
-            .memory()
-            .account_of(from)
-            .map(|account| account.charge(Mailbox::COST));
         if job.run().is_none() {
             job.detail().mailbox.push(signal.clone(), charge.take());
         }

@@ -5,13 +5,17 @@ use nacp_proto::{AppId, Signal};
 
 use crate::failure::{self, Failure};
 use crate::http::Reply;
-use crate::ids::JobKey;
+use crate::ids::{HandlerId, JobKey};
 use crate::io::Io;
 use crate::stream::Streaming;
 use crate::worker::Worker;
 use crate::worker::state::State;
 
 impl Worker {
+    pub(crate) fn handler_id(&self, name: &str) -> Option<HandlerId> {
+        self.slots.id_of(name)
+    }
+
     /// Returns the streams of a job's handler, or `None` if there is none.
     pub(crate) fn streaming_of(&self, name: &str) -> Option<Option<Streaming>> {
         self.slots.streaming_of(name).ok()

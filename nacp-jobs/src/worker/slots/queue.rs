@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use nacp_proto::Text;
 
 use crate::ids::JobId;
-use crate::owner::pool::{FRONT, SWEEP};
+use crate::owner::positions::{FRONT, SWEEP};
 use crate::owner::set::JobSet;
 
 pub(super) type User = Option<Text>;

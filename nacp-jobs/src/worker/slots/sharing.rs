@@ -46,7 +46,13 @@ impl Sharing {
         groups.collect()
     }
 
-    pub(super) fn handlers(&self, slots: SharedSlots) -> impl Iterator<Item = HandlerId> {
+    /// Returns the handlers that share slots with this one, including itself, or none.
+    pub(super) fn sharers(&self, handler: HandlerId) -> impl Iterator<Item = HandlerId> {
+        let slots = self.slots_of(handler).into_iter();
+        slots.flat_map(|slots| self.handlers(slots))
+    }
+
+    fn handlers(&self, slots: SharedSlots) -> impl Iterator<Item = HandlerId> {
         let members = self.0.iter().filter(move |(_, (own, _))| *own == slots);
         members.map(|(handler, _)| *handler)
     }

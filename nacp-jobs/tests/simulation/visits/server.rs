@@ -46,8 +46,7 @@ struct Client {
 }
 
 enum Stage {
-    /// With whether it has waited as long as it prefers.
-    Admitted(bool),
+    Admitted,
     /// Its body has yet to arrive.
     Planned(Errand),
     /// With when it stops waiting.
@@ -157,7 +156,7 @@ impl Server {
     fn lost(&self, client: &Client) -> Problem {
         Problem::lost(match &client.stage {
             Stage::Sent(id, _) => self.links[client.link].visitor.is_repeatable(id),
-            Stage::Admitted(_) | Stage::Planned(_) => true,
+            Stage::Admitted | Stage::Planned(_) => true,
         })
     }
 
@@ -178,7 +177,7 @@ impl Server {
             Some(link) => self.clients.push(Client {
                 request,
                 link,
-                stage: Stage::Admitted(false),
+                stage: Stage::Admitted,
             }),
             None => self.oracle.end(request, Err(Problem::lost(true)), false),
         }
@@ -238,11 +237,10 @@ impl Server {
         let (now, lost) = (self.now(), Some(Err(self.lost(&self.clients[index]))));
         let client = &mut self.clients[index];
         let (link, node) = (&mut self.links[client.link], self.endpoint.node_mut());
-        let mut wish = self.oracle.wish(client.request).clone();
+        let wish = self.oracle.wish(client.request).clone();
         client.stage = match &client.stage {
-            Stage::Admitted(_) if !node.visits().is_visited(link.peer) => return lost,
-            Stage::Admitted(has_waited) => {
-                wish.head.wait.take_if(|_| *has_waited);
+            Stage::Admitted if !node.visits().is_visited(link.peer) => return lost,
+            Stage::Admitted => {
                 let call = (wish.head.name == CALL).then(Signature::default);
                 let signatures = (call, Signature::default());
                 match (self.endpoint).plan_visit(now, &link.app, &wish.head, signatures) {
@@ -268,7 +266,6 @@ impl Server {
                 }
                 match link.visitor.poll(id) {
                     Some(Update::End(response, _)) => return Some(response),
-                    Some(Update::Unfinished) => link.visitor.leave(id),
                     Some(Update::Item(item)) => {
                         self.oracle.receive(client.request, item.decode().unwrap());
                         return None;
@@ -276,7 +273,6 @@ impl Server {
                     None if link.has_ended() => return lost,
                     _ => return None,
                 }
-                Stage::Admitted(true)
             }
         };
         None

@@ -299,7 +299,7 @@ pub(crate) fn report_no_processor(cx: &Context, request: &MessageId, out: &mut O
         envelope: Envelope {
             id: request.clone(),
             from: cx.app.clone(),
-            to: cx.config.app_id.clone(),
+            to: cx.config.id_at(&cx.app).clone(),
             time: None,
         },
         type_name: Text::from_static(MessageType::Request.as_str()),

@@ -105,7 +105,7 @@ impl Outbound {
                 || (token.is_none() && self.tolerates_deferred_ack(cx)))
             && let Some(compact) = &body.compact(EnvelopeRef {
                 id: &id,
-                from: &cx.config.app_id,
+                from: cx.config.id_at(&cx.app),
                 to: &cx.app,
                 time: Some(out.unix_ms()),
             })

@@ -81,7 +81,7 @@ impl Node {
         let Register { version, info, .. } = register;
         if app.is_any() || *app == self.config.app_id {
             Some(Reason::Malformed)
-        } else if *to != self.config.app_id {
+        } else if *to != self.config.app_id || self.config.has_alias_at(app) {
             Some(Reason::ExpectMismatch)
         } else if info.is_gateway && self.config.is_gateway {
             Some(Reason::DualGateway)

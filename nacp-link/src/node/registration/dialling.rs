@@ -92,8 +92,11 @@ impl Node {
         let (target, auth) = (dial.target().cloned(), dial.auth());
         let reserve = |app| self.links.reserve_id(app, &mut self.out);
         let link = target.as_ref().map(reserve);
-        let info = self.connection_info(link);
+        let mut info = self.connection_info(link);
         let to = target.unwrap_or_else(AppId::any);
+        if self.config.has_alias_at(&to) {
+            (info.decl, info.is_generated) = (self.alias_decl.clone(), true);
+        }
         if let (Some(known), Some(dial)) = (self.peers.get_mut(peer), self.dials.get_mut(id)) {
             if info.deflate {
                 // The response may be compressed already.

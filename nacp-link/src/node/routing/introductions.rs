@@ -92,6 +92,9 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
+        if self.config.has_alias_at(link.app()) {
+            return link.session_mut().introduction_mut().stop();
+        }
         let is_scheduled = by.is_none();
         let Some(by) = by.or_else(|| link.session().introduction().next_of(&online)) else {
             // `add_gateway` restarts it.

@@ -133,8 +133,9 @@ fn builder(peer: PeerId, name: &str) -> Builder {
 
 fn admit(applicant: &Applicant) -> Admission {
     let token = applicant.auth.as_ref().map(|it| it.decode::<String>());
+    let user = applicant.app.as_str().split('/').next().unwrap_or_default();
     match token {
-        Some(Ok(token)) if token == TOKEN => Admission::admit().principal(applicant.app.as_str()),
+        Some(Ok(token)) if token == TOKEN => Admission::admit().principal(user),
         _ => Admission::refuse(),
     }
 }

@@ -3,8 +3,9 @@
 use std::process::Command;
 
 use anyhow::Result;
+use serde::de::DeserializeOwned;
 
-use super::{Load, Metrics};
+use super::{Load, Metrics, http};
 use crate::{
     cells::{BrokerKind, PeerId},
     children::{Broker, Guard},
@@ -12,7 +13,12 @@ use crate::{
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../bullmq/jobs.js");
 
-pub(super) fn run(peer: PeerId, load: Load) -> Result<Metrics> {
+/// Starts the queue, its worker and a process in `role`. Returns what that prints, and the processes.
+fn start<T: DeserializeOwned>(
+    peer: PeerId,
+    load: Load,
+    role: &str,
+) -> Result<(T, impl use<T> + Sized)> {
     let (kind, scheme) = match peer {
         PeerId::BullmqPostgres => (BrokerKind::Postgres, "postgres://postgres@"),
         _ => (BrokerKind::Redis, "redis://"),
@@ -27,7 +33,17 @@ pub(super) fn run(peer: PeerId, load: Load) -> Result<Metrics> {
         command.args([SCRIPT, role, &url, &load]);
         command
     };
-    let (_worker, _) = Guard::spawn_and_read::<bool>(&mut node("work"))?;
-    let (_caller, rate) = Guard::spawn_and_read(&mut node("submit"))?;
+    let (worker, _) = Guard::spawn_and_read::<bool>(&mut node("work"))?;
+    let (caller, printed) = Guard::spawn_and_read(&mut node(role))?;
+    Ok((printed, (caller, worker, server)))
+}
+
+pub(super) fn run(peer: PeerId, load: Load) -> Result<Metrics> {
+    let (rate, _processes) = start(peer, load, "submit")?;
     Ok(vec![("jobs_s", rate)])
+}
+
+pub(super) async fn run_over_http(peer: PeerId, load: Load) -> Result<Metrics> {
+    let (port, _processes) = start(peer, load, "serve")?;
+    http::measure(([127, 0, 0, 1], port).into(), load).await
 }

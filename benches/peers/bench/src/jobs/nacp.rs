@@ -21,7 +21,7 @@ use clap::Subcommand;
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use super::{Load, Metrics};
+use super::{Load, Metrics, http};
 use crate::{
     cells::{BrokerKind, PeerId},
     children::{Broker, Server},
@@ -56,6 +56,12 @@ pub enum Role {
         slots: usize,
         keys: PathBuf,
     },
+    /// An HTTP server that keeps its jobs at a hub, which is secured if there are keys
+    Replica {
+        hub: SocketAddr,
+        slots: usize,
+        keys: Option<PathBuf>,
+    },
 }
 
 impl Role {
@@ -81,7 +87,9 @@ impl Role {
                 let store = Counted(JobStore::open(store)?);
                 let hub = NApp::builder(SERVER).hub(store, HubConfig::new([JOB]));
                 let hub = secured(hub, &keys)
-                    .rights(Grants::new(Allowed::default().run(JOB).offer(JOB)))
+                    .rights(Grants::new(
+                        Allowed::default().run(JOB).offer(JOB).offer("api/*"),
+                    ))
                     .listen("tls://127.0.0.1:0");
                 serving(hub).await
             }
@@ -89,6 +97,14 @@ impl Role {
                 let worker = NApp::builder("worker").job(JOB, echo).at_most(slots);
                 std::mem::forget(log_in(worker, hub, &keys).await?);
                 Ok(hub)
+            }
+            Role::Replica { hub, slots, keys } => {
+                let replica = NApp::builder("api").job(JOB, echo).at_most(slots);
+                http::serve(match keys {
+                    Some(keys) => logged_in(replica, &keys).jobs_at(target(hub)),
+                    None => replica.jobs_at(format!("{SERVER}@{hub}")),
+                })
+                .await
             }
         }
     }
@@ -243,4 +259,22 @@ pub(super) async fn run(peer: PeerId, flavor: Flavor, load: Load) -> Result<Metr
         ("jobs_s", rate),
         ("syncs", syncs as f64 / load.count as f64),
     ])
+}
+
+pub(super) async fn run_over_http(peer: PeerId, flavor: Flavor, load: Load) -> Result<Metrics> {
+    let (store, slots, keys) = (
+        Store::create(peer)?,
+        load.slots.to_string(),
+        Keys::generate()?,
+    );
+    let folder = keys.path().to_string_lossy();
+    let folder = (peer == PeerId::NacpHubSecured).then_some(&*folder);
+    let hub = match folder {
+        Some(folder) => spawn(flavor, &["secured-hub", &store.location(), folder])?,
+        None => store.start_hub(flavor)?,
+    };
+    let addr = hub.addr.to_string();
+    let role = Vec::from_iter(["replica", &addr, &slots].into_iter().chain(folder));
+    let replica = spawn(flavor, &role)?;
+    http::measure(replica.addr, load).await
 }

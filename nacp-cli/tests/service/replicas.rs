@@ -1,0 +1,72 @@
+//! A hub that keeps the jobs of a service's replicas (specification, 16.9).
+
+use nacp::auth::{Admission, Applicant};
+use nacp::connection::Tls;
+use nacp::{HandlerError, JobContext, NApp, RequestError};
+use nacp_test_support::deadline::within;
+use serde_json::{Value, json};
+
+use crate::support::{Folder, Service, app};
+
+/// Returns the configuration file of the guide.
+fn documented() -> &'static str {
+    let page = include_str!("../../../docs/guide/replicas.md");
+    let (_, rest) = page.split_once("```toml").unwrap();
+    rest.split_once("```").unwrap().0
+}
+
+/// Each client's principal is `ann`.
+async fn replica(folder: &Folder, hub: &Service, certificate: &str) -> NApp {
+    let server = app("api").listen("127.0.0.1:0");
+    let server = server
+        .policy_with(async |_: Applicant| Admission::admit().principal("ann"))
+        .tls(Tls::from_folder(folder.path("keys"), certificate))
+        .names_in(folder.path("names"))
+        .jobs_at(format!("hub@{}", hub.address()))
+        .job("greet", async |ctx: JobContext, (): ()| {
+            let user = ctx.user().map(|it| it.to_string());
+            Ok::<_, HandlerError>((user, ctx.attempt()))
+        });
+    server.start().await.unwrap()
+}
+
+async fn greet(replica: &NApp) -> Result<(String, u32), RequestError> {
+    let client = app("ann/phone").start().await.unwrap();
+    let target = format!("api@{}", replica.listen_addresses()[0]);
+    client.connect(target).await.unwrap();
+    let mut job = client.run("api", "greet", &()).key("k").await?;
+    within("the result", job.response()).await
+}
+
+#[tokio::test]
+async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
+    for config in [documented(), crate::hub::DEPLOYED] {
+        let folder = Folder::new();
+        folder.keys("keys", "hub api admin/*");
+        folder.write("hub.toml", config);
+        let hub = folder.spawn(&mut folder.command(
+            "hub hub.toml --store jobs.redb --listen tls://127.0.0.1:0 --metrics 127.0.0.1:0",
+        ));
+        let one = replica(&folder, &hub, "api").await;
+        let two = replica(&folder, &hub, "api").await;
+        for replica in [&one, &two] {
+            assert_eq!(greet(replica).await.unwrap(), ("user:ann".into(), 1));
+        }
+        let list = format!(
+            "-t hub@{} --keys keys --as admin/* jobs --all --json",
+            hub.address()
+        );
+        let listed = folder
+            .command(&list)
+            .env("XDG_STATE_HOME", folder.path("state"))
+            .output()
+            .unwrap()
+            .stdout;
+        let listed: Value = serde_json::from_slice(&listed).unwrap();
+        let jobs = listed["jobs"].as_array().unwrap().iter();
+        assert_eq!(
+            Vec::from_iter(jobs.map(|it| json!([it["name"], it["key"], it["user"]]))),
+            [json!(["api/*:greet", "k", "user:ann"])]
+        );
+    }
+}
