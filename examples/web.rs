@@ -15,7 +15,6 @@
 use std::collections::HashMap;
 use std::future::ready;
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -33,8 +32,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::signal;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 const LIFETIME: Duration = Duration::from_secs(15 * 60);
 
@@ -209,23 +207,17 @@ pub(crate) async fn serve(
     router: Router,
     app: &NApp,
 ) -> std::io::Result<()> {
-    const LIMIT: Duration = Duration::from_secs(30);
     #[cfg(unix)]
     let mut terminate = signal::unix::signal(signal::unix::SignalKind::terminate())?;
     #[cfg(windows)]
     let mut terminate = signal::windows::ctrl_close()?;
-    let (stop_listening, stopped) = oneshot::channel::<()>();
-    let service = router.into_make_service_with_connect_info::<SocketAddr>();
-    let server = axum::serve(listener, service).with_graceful_shutdown(async { _ = stopped.await });
-    let server = tokio::spawn(server.into_future());
-    tokio::select! {
-        result = signal::ctrl_c() => result?,
-        _ = terminate.recv() => {}
-    }
-    // With clients on Streamable HTTP, drain first: they need new requests to finish their calls.
-    drop(stop_listening);
-    // Pages move to the successor when the drain begins, so it must not wait for axum's responses.
-    _ = tokio::join!(app.drain(LIMIT), timeout(LIMIT, server));
+    let stop = async {
+        tokio::select! {
+            _ = signal::ctrl_c() => {}
+            _ = terminate.recv() => {}
+        }
+    };
+    nacp::axum::serve(app, listener, router, stop, Duration::from_secs(30)).await;
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "http")]
 mod http;
+mod server;
 mod streamable;
 
 use std::convert::Infallible;
@@ -23,6 +24,7 @@ use tokio::net::TcpStream;
 
 #[cfg(feature = "http")]
 pub use self::http::http;
+pub use self::server::serve;
 use crate::NApp;
 
 /// Returns a route on which clients connect to the app by WebSocket, over HTTP/1.1 or, with axum's feature `http2`, over HTTP/2.
@@ -65,9 +67,8 @@ use crate::NApp;
 /// proxy. That also stops DNS rebinding, which the check of the origin cannot. An app that admits everybody is open to every site
 /// that its users visit, even on loopback.
 ///
-/// The route keeps the app alive. Run [`NApp::drain`] beside axum's graceful shutdown, not after it: that waits for every other
-/// response first, and over HTTP/2 also for the WebSockets. Streamable HTTP works only while the server listens, so for its clients
-/// begin that shutdown after the drain.
+/// The route keeps the app alive. [`serve`] stops the app and the server together. With another server, run [`NApp::drain`] beside its
+/// graceful shutdown, not after it: that waits for every other response first, and over HTTP/2 also for the WebSockets.
 ///
 /// # Errors
 ///

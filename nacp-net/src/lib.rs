@@ -29,6 +29,8 @@ mod transport;
 mod unix;
 mod url;
 mod validity;
+#[cfg(feature = "http-sessions")]
+mod wind_down;
 #[cfg(feature = "ws")]
 mod ws;
 
@@ -59,5 +61,8 @@ pub use tls::Tls;
 pub use transport::{Listener, OnRefused, Transport};
 pub use url::{Scheme, SocketUrl};
 pub use validity::Validity;
+#[cfg(feature = "http-sessions")]
+#[doc(hidden)]
+pub use wind_down::wind_down;
 #[cfg(feature = "ws")]
 pub use ws::{SharedPort, Upgrade};

@@ -6,6 +6,7 @@ mod http;
 mod http2;
 mod local;
 mod route;
+mod shutdown;
 mod streamable;
 mod typescript;
 

@@ -6,12 +6,12 @@ mod login;
 mod model;
 mod producer;
 
-use std::env;
 use std::time::Duration;
+use std::{env, process};
 
 use axum::{Router, extract::State, http::StatusCode, routing::get};
 use nacp::NApp;
-use tokio::{net::TcpListener, runtime::Handle, signal, sync::oneshot, time};
+use tokio::{net::TcpListener, runtime::Handle, signal};
 use tower_http::services::ServeDir;
 
 use crate::chat::{Chat as _, Service};
@@ -47,18 +47,15 @@ async fn main() -> anyhow::Result<()> {
 
     let listener = TcpListener::bind(address).await?;
     tracing::info!("open http://{}", listener.local_addr()?);
-    let (stop_listening, stopped) = oneshot::channel::<()>();
-    let serving = axum::serve(listener, router).with_graceful_shutdown(async { _ = stopped.await });
-    let serving = tokio::spawn(serving.into_future());
-
-    shutdown_signal().await?;
-    // A page that leaves the draining server must not reach it again.
-    drop(stop_listening);
-    tracing::info!("finishing the answers; press Ctrl-C to exit at once");
-    tokio::select! {
-        _ = async { tokio::join!(app.drain(DRAIN), time::timeout(DRAIN, serving)) } => Ok(()),
-        result = signal::ctrl_c() => Ok(result?),
-    }
+    let stop = async {
+        if let Err(error) = shutdown_signal().await {
+            tracing::error!(%error, "cannot wait for a signal");
+        }
+        tracing::info!("finishing the answers; press Ctrl-C to exit at once");
+        tokio::spawn(async { signal::ctrl_c().await.map(|()| process::exit(0)) });
+    };
+    nacp::axum::serve(&app, listener, router, stop, DRAIN).await;
+    Ok(())
 }
 
 /// Counts the open jobs, downloads and watches, and tokio's tasks. A producer that has responded is only among the tasks.
