@@ -178,6 +178,6 @@ struct WebGuide;
 #[doc = include_str!("../docs/guide/http.md")]
 struct HttpGuide;
 
-#[cfg(all(doctest, feature = "tls"))]
+#[cfg(all(doctest, feature = "macros", feature = "tls"))]
 #[doc = include_str!("../docs/guide/replicas.md")]
 struct ReplicasGuide;

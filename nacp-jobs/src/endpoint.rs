@@ -43,8 +43,8 @@ use startup::Startup;
 
 /// A [`Node`] with jobs, dispatching and membership. It performs no I/O and reads no clock.
 ///
-/// Connections, messages, ability calls and subscriptions go straight to [`node_mut`](Self::node_mut), the last two
-/// unless they are to be [held](Self::hold). Use
+/// Connections and messages go straight to [`node_mut`](Self::node_mut). Ability calls, their responses and subscriptions go through
+/// [`request`](Self::request), [`respond_to_call`](Self::respond_to_call) and [`subscribe`](Self::subscribe). Use
 /// [`poll_effect`](Self::poll_effect), [`poll_timeout`](Self::poll_timeout) and
 /// [`handle_timeout`](Self::handle_timeout) in place of the node's own.
 ///
@@ -167,6 +167,7 @@ impl Endpoint {
     pub fn handle_refused(&mut self, now: Instant, app: &AppId) {
         self.touch(now);
         self.worker.handle_refused(&mut self.io, app);
+        self.with_relay(|relay, _| relay.handle_register_refused(app));
     }
 
     /// Replaces the declaration, and announces it to the connected apps.

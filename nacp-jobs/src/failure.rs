@@ -366,7 +366,7 @@ pub fn expired() -> Answer {
 }
 
 pub(crate) fn unknown_here() -> Answer {
-    let error = "this server has no record of the job, and its outcome cannot have expired: another server of the same name may have it, or the store was replaced";
+    let error = "this server has no record of the job, which is too recent to have expired: another server of its name may have it, unless it was deleted or evicted";
     Failure::new(error).of_kind(Failure::UNKNOWN_HERE).failed()
 }
 

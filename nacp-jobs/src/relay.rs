@@ -310,15 +310,29 @@ impl Relay {
 
     /// Logs what the hub lacks, and returns the response for a client.
     fn handle_refused(&mut self) -> Answer {
+        let error = self.log_refusal("the hub does not keep this service's jobs");
+        Failure::of_store(error).rejected()
+    }
+
+    /// A hub admits the certificate of a service only for replicas that have their right.
+    pub(crate) fn handle_register_refused(&mut self, app: &AppId) {
+        if *app == self.hub {
+            self.log_refusal(
+                "this server and its hub do not accept each other; if their credentials are valid",
+            );
+        }
+    }
+
+    fn log_refusal(&mut self, cause: &str) -> String {
         let prefix = self.prefix.as_str();
         let error = format!(
-            "the hub does not keep this service's jobs: add `offer = [{prefix:?}]` under [apps.{prefix:?}] in its configuration \
+            "{cause}: add `offer = [{prefix:?}]` under [apps.{prefix:?}] in the hub's configuration \
              file, or grant `Allowed::offer({prefix:?})` there; the hub must be of version 0.3 or later"
         );
         if !std::mem::replace(&mut self.is_refusal_logged, true) {
             tracing::error!(hub = %self.hub, "{error}");
         }
-        Failure::of_store(error).rejected()
+        error
     }
 
     /// Sends what is due, and ends the calls that no client needs any more.
@@ -344,8 +358,9 @@ impl Relay {
     }
 
     /// Logs once that the jobs from before the move to the hub are gone (specification, 16.9.9).
-    pub(crate) fn retire_store(&mut self) {
-        if !std::mem::replace(&mut self.is_store_retired, true) {
+    pub(crate) fn retire_store(&mut self, is_empty: impl FnOnce() -> bool) {
+        if !self.is_store_retired && is_empty() {
+            self.is_store_retired = true;
             tracing::warn!(hub = %self.hub, "the job store is empty, and the hub has all jobs: remove `jobs` from this server");
         }
     }

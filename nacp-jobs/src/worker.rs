@@ -119,6 +119,13 @@ impl Worker {
         self.store.is_open()
     }
 
+    /// Restored jobs are the oldest, so the search for one ends at once.
+    pub(crate) fn has_empty_store(&self) -> bool {
+        self.has_store()
+            && self.outcomes.is_empty()
+            && !self.jobs.iter().any(|(_, job)| job.is_storable())
+    }
+
     pub(crate) fn delays_drain(&self, io: &Io) -> bool {
         self.readers.delays_drain(io)
     }

@@ -1,4 +1,4 @@
-//! Stops an HTTP server in an order that fails no request.
+//! Stops an HTTP server in an order that lets the last requests arrive.
 
 use std::pin::pin;
 use std::time::Duration;

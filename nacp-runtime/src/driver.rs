@@ -2,7 +2,7 @@
 //!
 //! One mutex guards the endpoint and the parts of [`State`], which map its ids to futures and connections. An operation with
 //! effects is a [`Driver::feed`]: it locks, gives the endpoint an input, routes the [`effects`] to the parts, unlocks, and does the
-//! [`deferred`] work. Permission checks are the only user code that runs under the lock.
+//! [`deferred`] work. The user code that runs under the lock is permission checks, the log's subscriber and the drop of shared `Bytes`.
 //!
 //! A task that an effect starts feeds its result back, so it belongs here too. The parts lie below the driver and cannot reach it. The
 //! operations lie above it, and it names none of them.

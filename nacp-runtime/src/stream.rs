@@ -126,6 +126,12 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
 }
 
 impl End {
+    /// Returns whether its job is paused or interrupted, so that what the end has cached must not be used.
+    #[inline]
+    fn is_held(&self) -> bool {
+        self.job.run().is_some_and(|run| run.is_held())
+    }
+
     /// The flush task sends the result, so that the streams which are ready together share a write.
     fn poll<T>(
         &mut self,
@@ -172,7 +178,7 @@ impl StreamWriter {
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
         ready!(self.stand_in.poll(cx, &self.end.driver, self.end.job.run()));
-        if self.has_room {
+        if self.has_room && !self.end.is_held() {
             return self.end.poll_turn(cx).map(Ok);
         }
         ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
@@ -298,20 +304,15 @@ impl StreamReader {
         take: impl FnOnce(&mut Items) -> Option<T>,
     ) -> Poll<Option<T>> {
         ready!(self.end.poll_turn(cx));
-        Poll::Ready(if self.has_ended || self.is_held() {
+        Poll::Ready(if self.has_ended || self.end.is_held() {
             None
         } else {
             take(&mut self.items)
         })
     }
 
-    #[inline]
-    fn is_held(&self) -> bool {
-        matches!(&self.end.job, Job::Running(run) if run.is_held())
-    }
-
     fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Payload, StreamFailure>>> {
-        if self.is_held() && !self.items.is_empty() {
+        if self.end.is_held() && !self.items.is_empty() {
             ready!(self.end.poll(cx, Half::Reader, Endpoint::poll_readable))?;
         }
         let mut item = self.items.next();

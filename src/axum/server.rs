@@ -1,12 +1,18 @@
-//! An axum server that stops without failing a request.
+//! An axum server that answers the requests which have reached it when it stops.
 
 use std::future::pending;
 use std::io;
-use std::iter::from_fn;
+use std::iter::repeat_with;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderValue, header::CONNECTION};
+use axum::middleware::map_response_with_state;
+use axum::response::Response;
 use axum::serve::{Listener, ListenerExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -27,7 +33,8 @@ use crate::monitor::Leftovers;
 ///
 /// At `stop` the port is closed, and the connections that have reached it get half a second to present their requests. So a proxy
 /// finds either a response or a refused connection, after which it can safely try another server. axum's own graceful shutdown would
-/// close such a connection unanswered. Only a TCP handshake that is under way at that instant is reset.
+/// close such a connection unanswered. A TCP handshake that is under way at that instant is still reset, and a request whose body or
+/// policy takes longer than that time gets 503.
 ///
 /// The handlers get `ConnectInfo<SocketAddr>`, and the sockets have `TCP_NODELAY`.
 ///
@@ -43,6 +50,12 @@ pub async fn serve(
     stop: impl Future<Output = ()>,
     limit: Duration,
 ) -> Leftovers {
+    let is_stopping = Arc::new(AtomicBool::new(false));
+    let router = router.layer(map_response_with_state(Arc::clone(&is_stopping), end_reuse));
+    let stop = async {
+        stop.await;
+        is_stopping.store(true, Relaxed);
+    };
     let service = router.into_make_service_with_connect_info::<SocketAddr>();
     let server = |closed, finished: oneshot::Receiver<()>| {
         let port = Port::Open(listener, closed).tap_io(|socket| _ = socket.set_nodelay(true));
@@ -50,6 +63,16 @@ pub async fn serve(
         (server.with_graceful_shutdown(async { _ = finished.await })).into_future()
     };
     nacp_net::wind_down(server, stop, app.drain(limit), limit).await
+}
+
+/// Keeps a proxy from sending a further request on a connection that is about to be closed.
+async fn end_reuse(State(is_stopping): State<Arc<AtomicBool>>, mut response: Response) -> Response {
+    if is_stopping.load(Relaxed) {
+        // An upgrade has the header already.
+        let header = response.headers_mut().entry(CONNECTION);
+        header.or_insert(HeaderValue::from_static("close"));
+    }
+    response
 }
 
 enum Port {
@@ -60,18 +83,25 @@ enum Port {
 
 impl Port {
     /// Takes the waiting connections first, since the kernel would reset them. tokio may not have noticed them yet.
-    fn close(&mut self) -> io::Result<()> {
-        if let Self::Open(listener, _) = std::mem::replace(self, Self::Closed(Vec::new())) {
-            let listener = listener.into_std()?;
-            let waiting = Vec::from_iter(from_fn(|| listener.accept().ok()).take(MAX_BACKLOG));
-            drop(listener);
-            let waiting = waiting.into_iter().map(|(socket, address)| {
-                socket.set_nonblocking(true)?;
-                Ok((TcpStream::from_std(socket)?, address))
+    fn close(&mut self) {
+        let Self::Open(listener, _) = std::mem::replace(self, Self::Closed(Vec::new())) else {
+            return;
+        };
+        let Ok(listener) = listener.into_std() else {
+            return;
+        };
+        let attempts = repeat_with(|| listener.accept()).take(MAX_BACKLOG);
+        let is_last = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
+        let waiting = Vec::from_iter(attempts.take_while(|it| !it.as_ref().is_err_and(is_last)));
+        drop(listener);
+        let waiting = waiting
+            .into_iter()
+            .flatten()
+            .filter_map(|(socket, address)| {
+                socket.set_nonblocking(true).ok()?;
+                Some((TcpStream::from_std(socket).ok()?, address))
             });
-            *self = Self::Closed(waiting.collect::<io::Result<_>>()?);
-        }
-        Ok(())
+        *self = Self::Closed(waiting.collect());
     }
 }
 
@@ -88,9 +118,7 @@ impl Listener for Port {
                 connection = Listener::accept(listener) => return connection,
                 _ = closed => {}
             }
-            if let Err(error) = self.close() {
-                tracing::warn!(%error, "cannot accept the last connections");
-            }
+            self.close();
         }
         if let Self::Closed(waiting) = self
             && let Some(connection) = waiting.pop()

@@ -25,6 +25,20 @@ async fn a_pause_holds_even_the_items_that_have_arrived() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pause_holds_a_sender_that_has_had_room() {
+    let apps = Apps::new().await;
+    let (_input, mut output, job, mut handler) = apps.puppet().await;
+    handler.output.send(1).await.unwrap();
+    job.pause().await.unwrap();
+    assert!(unless_blocked(handler.output.send(2)).await.is_none());
+    job.resume().await.unwrap();
+    handler.output.send(3).await.unwrap();
+    for item in [1, 3] {
+        assert_eq!(output.recv().await.unwrap(), Some(item));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_abort_fails_the_streams_even_if_the_handler_succeeds() {
     let apps = Apps::new().await;
     let (input, output, job, mut handler) = apps.puppet().await;

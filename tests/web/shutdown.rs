@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::task::{spawn_blocking, yield_now};
 
 fn ask(mut socket: TcpStream) -> String {
-    let request = "POST /one HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-type: application/json\r\n\r\n";
+    let request = "POST /one HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n\r\n";
     socket.write_all(request.as_bytes()).unwrap();
     let mut response = String::new();
     socket.read_to_string(&mut response).unwrap();
@@ -37,5 +37,6 @@ async fn a_connection_that_has_reached_the_port_is_answered_although_the_port_ha
     for response in client.await.unwrap() {
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         assert_eq!((&head[..15], body), ("HTTP/1.1 200 OK", "1"));
+        assert!(head.contains("connection: close"), "{head}");
     }
 }

@@ -113,11 +113,11 @@ pub(super) fn names<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Vec<S
     permissions(source, is_exact)
 }
 
-/// As [`names`], which may also be the prefixes of services.
+/// As [`names`], but a service is offered by its prefix, not job by job.
 pub(super) fn offers<'de, D: Deserializer<'de>>(
     source: D,
 ) -> Result<Option<Vec<String>>, D::Error> {
-    permissions(source, |text| is_exact(text) || text.ends_with("/*"))
+    permissions(source, |text| !text.trim_end_matches("/*").contains('*'))
 }
 
 fn permissions<'de, D: Deserializer<'de>>(

@@ -74,6 +74,7 @@ fn invalid_and_ineffective_settings_are_rejected() {
         ("apps.'*'.user = 0", 2, "cannot have a credential"),
         ("apps.a.offer = ['train*']", 2, "exact names"),
         ("apps.a.offer = ['video/*']", 2, "exact names"),
+        ("apps.a.offer = ['api/*:export']", 2, "exact names"),
         ("apps.a.watch = ['video/*']", 2, "exact names"),
         ("apps.a.run = []", 2, "cannot enforce"),
         ("apps.a.watch = ['j']", 2, "no jobs to watch"),

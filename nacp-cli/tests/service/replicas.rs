@@ -4,9 +4,10 @@ use nacp::auth::{Admission, Applicant};
 use nacp::connection::Tls;
 use nacp::{HandlerError, JobContext, NApp, RequestError};
 use nacp_test_support::deadline::within;
+use nacp_test_support::logs;
 use serde_json::{Value, json};
 
-use crate::support::{Folder, Service, app};
+use crate::support::{Folder, Service, app, until};
 
 /// Returns the configuration file of the guide.
 fn documented() -> &'static str {
@@ -16,11 +17,11 @@ fn documented() -> &'static str {
 }
 
 /// Each client's principal is `ann`.
-async fn replica(folder: &Folder, hub: &Service, certificate: &str) -> NApp {
+async fn replica(folder: &Folder, hub: &Service) -> NApp {
     let server = app("api").listen("127.0.0.1:0");
     let server = server
         .policy_with(async |_: Applicant| Admission::admit().principal("ann"))
-        .tls(Tls::from_folder(folder.path("keys"), certificate))
+        .tls(Tls::from_folder(folder.path("keys"), "api"))
         .names_in(folder.path("names"))
         .jobs_at(format!("hub@{}", hub.address()))
         .job("greet", async |ctx: JobContext, (): ()| {
@@ -47,8 +48,8 @@ async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
         let hub = folder.spawn(&mut folder.command(
             "hub hub.toml --store jobs.redb --listen tls://127.0.0.1:0 --metrics 127.0.0.1:0",
         ));
-        let one = replica(&folder, &hub, "api").await;
-        let two = replica(&folder, &hub, "api").await;
+        let one = replica(&folder, &hub).await;
+        let two = replica(&folder, &hub).await;
         for replica in [&one, &two] {
             assert_eq!(greet(replica).await.unwrap(), ("user:ann".into(), 1));
         }
@@ -69,4 +70,17 @@ async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
             [json!(["api/*:greet", "k", "user:ann"])]
         );
     }
+}
+
+#[tokio::test]
+async fn a_replica_that_is_refused_for_lack_of_its_right_logs_the_line_to_add() {
+    logs::capture();
+    let folder = Folder::new();
+    folder.keys("keys", "hub api");
+    let line = r#"offer = ["api/*"]"#;
+    folder.write("hub.toml", documented().replace(line, ""));
+    let hub = folder.spawn(&mut folder.command("hub hub.toml --listen tls://127.0.0.1:0"));
+    let _replica = replica(&folder, &hub).await;
+    until("the log", || logs::count_logged(line) == 1).await;
+    logs::assert_logged(&["do not accept each other", r#"under [apps."api/*"]"#]);
 }

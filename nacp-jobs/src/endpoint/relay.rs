@@ -94,9 +94,7 @@ impl Endpoint {
     pub(super) fn advance_relay(&mut self) {
         if let Some((relay, caller)) = self.relay.as_mut().zip(self.caller.as_mut()) {
             relay.advance(&mut self.io, caller);
-            if self.worker.has_store() && !self.worker.has_work() {
-                relay.retire_store();
-            }
+            relay.retire_store(|| self.worker.has_empty_store());
         }
     }
 }

@@ -332,7 +332,9 @@ impl Visitor {
         self.id(self.sent)
     }
 
+    /// A job gets the id of its request, of which operators see only the end. So an odd factor makes that differ too.
     const fn id(&self, number: u64) -> MessageId {
-        MessageId::sequenced(number, self.random as u64)
+        let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        MessageId::sequenced(number, self.random as u64 ^ spread)
     }
 }

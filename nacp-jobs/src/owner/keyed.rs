@@ -28,6 +28,7 @@ pub fn check_key(key: &str) -> Result<(), Answer> {
 impl JobKey {
     pub fn not_found(&self) -> Answer {
         let Self { name, key, .. } = self;
+        let name = service::split(name).map_or(name.as_str(), |(_, own)| own);
         failure::not_found(format!(
             "no job `{name}` with the key `{key}` is known here"
         ))

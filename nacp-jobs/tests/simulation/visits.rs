@@ -101,7 +101,7 @@ fn run(seed: u64, counts: &mut Counts) {
 
 #[test]
 fn every_seed_gives_each_key_one_outcome_and_each_status_its_meaning() {
-    let (mut sweep, mut counts) = (Sweep::new(FULL_SEEDS, &[1393, 39046]), Counts::default());
+    let (mut sweep, mut counts) = (Sweep::new(FULL_SEEDS, &[2986]), Counts::default());
     for seed in sweep.seeds() {
         sweep.run(seed, || run(seed, &mut counts));
     }

@@ -61,8 +61,8 @@ pub enum RequestError {
     /// succeeded and its result was evicted. The job was not run again.
     #[error("expired: {0}")]
     Expired(Rejection),
-    /// A worker accepted the job, and the one that now has its name has no record of it: it is another server with its own store, or
-    /// the store was replaced. The job may still run at the first, and was not started again.
+    /// A worker accepted the job, and the one that now has its name has no record of it: it is another server with its own store, the
+    /// store was replaced, or the outcome was deleted or evicted before a restart. The job may still run at the first, and was not started again.
     #[error("unknown here: {0}")]
     UnknownHere(Rejection),
     /// The timeout expired, and this was the last refusal: of a load-balanced request, or of this app by one behind a gateway. A later

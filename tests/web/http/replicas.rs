@@ -1,5 +1,6 @@
 //! Servers whose keyed jobs are at a hub (specification, 16.9).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nacp::auth::{Allowed, Grants, Secrets};
@@ -140,7 +141,11 @@ async fn any_replica_serves_a_key_and_only_to_its_user() {
     place(&two, 2).send().await.problem(422, "key-in-use");
     let poll = at(&two, "GET", "Shop.place?key=k");
     assert_eq!(poll.clone().send().await.json(200), receipt("ann", 1));
-    poll.user("bob").send().await.problem(404, "not-found");
+    let problem = poll.user("bob").send().await.problem(404, "not-found");
+    assert_eq!(
+        problem["detail"],
+        "no job `Shop.place` with the key `k` is known here"
+    );
     assert_eq!(
         place(&two, 2).user("bob").send().await.json(200),
         receipt("bob", 2)
@@ -452,6 +457,39 @@ async fn the_deepest_argument_that_a_client_can_send_reaches_its_handler() {
     };
     post(127).await.problem(400, "malformed");
     assert_eq!(post(126).await.json(200), json!(252));
+}
+
+#[tokio::test]
+async fn the_jobs_of_one_link_differ_in_the_end_of_their_ids() {
+    let queue = Queue::start().await;
+    let site = queue.replica().await;
+    for key in ["a", "b", "c"] {
+        site.submit("count", key, 1).send().await.json(202);
+    }
+    let jobs = queue.hub.jobs("hub").await.unwrap();
+    let ends = BTreeSet::from_iter(jobs.iter().map(|it| it.id.to_text()[28..].to_owned()));
+    assert_eq!(ends.len(), 3);
+}
+
+#[tokio::test]
+async fn a_server_says_that_its_store_is_empty_although_it_runs_a_job_of_the_hub() {
+    logs::capture();
+    let queue = Queue::start().await;
+    let store = JobStore::open(queue.folder.path().join("shop.redb")).unwrap();
+    let before = Site::start(|it| it.jobs(store).job("count", count)).await;
+    before.submit("count", "old", 1).send().await.json(202);
+    before.app.drain(LIMIT).await;
+
+    let store = JobStore::open(queue.folder.path().join("shop.redb")).unwrap();
+    let site = queue.replica_with(|it| it.jobs(store).keep_results(Duration::from_millis(1)));
+    let site = site.await;
+    let (ann, _) = site.page("ann").await;
+    let mut new = ann.run("shop", "count", &1).key("new").await.unwrap();
+    new.next().await.unwrap();
+    assert_eq!(logs::count_logged("the job store is empty"), 0);
+    at(&site, "DELETE", "count?key=old").send().await;
+    let is_logged = |_: &NApp| logs::count_logged("the job store is empty") == 1;
+    site.until("the log", is_logged).await;
 }
 
 #[tokio::test]

@@ -90,6 +90,11 @@ impl Oracle<'_> {
                     })
             }
             "expired" if self.may_be_evicted(entry, index) => true,
+            // A restarted worker no longer knows that it has had the job.
+            "unknown-here" => {
+                self.may_be_evicted(entry, index)
+                    && (self.before(entry)).any(|it| matches!(it.fact, Fact::Exited(_)))
+            }
             "not-found" | "expired" => return self.check_forgotten(entry, index),
             "aborted" => self.before(entry).any(|earlier| match &earlier.fact {
                 Fact::Did(Action::Call(other, Command::Abort)) => *other == index,

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use nacp_jobs::http::{Step, Visitor};
 use nacp_link::internal::Guest;
-use nacp_link::{Node, PeerId, Source, Terms};
+use nacp_link::{Node, PeerId, Reason, Source, Terms};
 use nacp_proto::{Accepted, AppId, Inbound, Lane, Message, Text};
 
 const MAX_MESSAGE: u64 = 1 << 20;
@@ -34,9 +34,12 @@ impl Link {
             is_local: false,
             terms: Some(terms),
         };
+        let opened = node.visits().open(now, guest);
         Some(Self {
             user,
-            peer: node.visits().open(now, guest).ok()?,
+            peer: opened
+                .inspect_err(|it| assert_eq!(*it, Reason::LimitReached))
+                .ok()?,
             app,
             visitor,
             inbox: VecDeque::new(),

@@ -122,7 +122,8 @@ impl Oracle {
     }
 
     /// Checks that the job of a request deserves its quarantine.
-    pub(super) fn check_quarantined(&self, request: usize) {
+    pub(super) fn check_quarantined(&mut self, request: usize) {
+        *self.counts.0.entry((500, "quarantine".into())).or_default() += 1;
         let job = &self.jobs[&self.wish(request).job().unwrap()];
         assert!(job.crashes >= 5, "15.4.4 a job is quarantined too early");
         assert!(
@@ -241,5 +242,6 @@ impl Counts {
             let count = self.0.get(&(status, reason.into()));
             assert!(count >= Some(&10), "{status} {reason}: {count:?}");
         }
+        assert!(self.0.contains_key(&(500, "quarantine".into())));
     }
 }

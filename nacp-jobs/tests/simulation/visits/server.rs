@@ -18,7 +18,7 @@ use crate::rng::Rng;
 /// The header with the number of a request.
 const NUMBER: &str = "number";
 
-/// What a link is charged for itself (specification, 6.2).
+/// What a link is charged for itself. That is rounded up, so it could hide a few records.
 const LINK_COST: u64 = 8 << 10;
 
 pub(super) struct Server {
@@ -455,6 +455,12 @@ impl Server {
         assert_eq!(
             (info.running, info.memory),
             (0, info.links as u64 * LINK_COST),
+            "21.1.3 a visit leaves something behind"
+        );
+        let records = [info.backlog, info.in_flight, info.ack_pending].map(|it| it.count);
+        assert_eq!(
+            (records, info.calls),
+            ([0; 3], 0),
             "21.1.3 a visit leaves something behind"
         );
         while self.choose_link(0).is_some() {

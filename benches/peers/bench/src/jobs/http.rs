@@ -53,7 +53,8 @@ async fn call(server: SocketAddr, load: Load, count: u64) -> Result<()> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(dial(server).await?)).await?;
     background(async { Ok(connection.await?) });
     let argument = serde_json::to_string(&"x".repeat(64))?;
-    for number in 0..count {
+    let first = rand::random_range(0..USERS);
+    for number in first..first + count {
         let request = Request::post(format!("/{JOB}"))
             .header("host", server.to_string())
             .header("authorization", format!("Bearer user-{}", number % USERS))
