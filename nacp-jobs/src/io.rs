@@ -90,6 +90,8 @@ pub enum Timer {
     Readers(AppId),
     /// A caller has had its time to return to a job.
     Absence,
+    /// A replica's call to its hub has waited for too long.
+    Relay,
     Control(JobId),
     Call(CallId),
     Probe(AppId),

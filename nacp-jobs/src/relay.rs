@@ -122,6 +122,7 @@ impl Relay {
                 if change.app == self.hub {
                     self.is_refusal_logged = false;
                     self.check_right(io);
+                    self.resume_queries(io);
                 }
             }
             Event::Link(change) if change.app == self.hub => {
@@ -367,6 +368,9 @@ impl Relay {
 
     pub(crate) fn handle_room(&mut self, io: &mut Io, app: &AppId) {
         self.readers.unblock(io, app);
+        if *app == self.hub {
+            self.resume_queries(io);
+        }
     }
 
     pub(crate) fn end_absences(&mut self, io: &Io) {

@@ -7,6 +7,7 @@ use crate::calling::caller::Caller;
 use crate::directory;
 use crate::effect::Effect;
 use crate::io::Timer;
+use crate::relay::Relay;
 use crate::worker::Worker;
 
 /// A timer that is so late means that the process was suspended.
@@ -82,6 +83,7 @@ impl Endpoint {
                 self.with_hub(|hub, io| hub.end_absences(io));
                 self.with_relay(|relay, io| relay.end_absences(io));
             }
+            Timer::Relay => self.with_relay(Relay::resume_queries),
             Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
             Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),
             Timer::Hub(timer) => {

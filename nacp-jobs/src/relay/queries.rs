@@ -1,16 +1,20 @@
 //! Lists and controls a user's jobs at the hub (specification, 16.9.7).
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::time::Instant;
 
 use hashbrown::{HashMap, HashSet};
-use nacp_link::{Answer, Answered, JobAction, Request, Requested, RunningId, Settlement, Token};
+use nacp_link::{
+    Answer, Answered, JobAction, Request, Requested, RunningId, Settlement, Token, Undelivered,
+};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 
 use super::admission::MAX_OUTAGE;
 use super::{Relay, unreachable};
 use crate::failure::{self, Failure};
 use crate::ids::{CallId, JobKey};
-use crate::io::{Io, Purpose};
+use crate::io::{Io, Purpose, Timer};
 use crate::owner::access::{self, Subject};
 use crate::owner::scope;
 use crate::owner::tally::Tally;
@@ -25,6 +29,8 @@ const MAX_PER_USER: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Queries {
     open: HashMap<Token, Query>,
+    /// Those that wait for the hub or for room, by their deadlines.
+    waiting: BTreeMap<(Instant, u64), Query>,
     by_user: Tally,
 }
 
@@ -34,6 +40,14 @@ struct Query {
     /// `None` if it only shows whether the hub has granted this replica its right.
     client: Option<Client>,
     step: Step,
+    payload: Payload,
+    deadline: Instant,
+}
+
+impl Query {
+    const fn only_reads(&self) -> bool {
+        !matches!(self.step, Step::Control { .. })
+    }
 }
 
 #[derive(Debug)]
@@ -94,13 +108,36 @@ impl Relay {
     }
 
     fn call(&mut self, io: &mut Io, client: Option<Client>, step: Step, payload: Payload) {
-        let only_reads = !matches!(step, Step::Control { .. });
+        if let Some(client) = &client {
+            self.queries.by_user.add(client.payer.clone());
+        }
+        let deadline = io.after(MAX_OUTAGE);
+        self.send_query(
+            io,
+            Query {
+                client,
+                step,
+                payload,
+                deadline,
+            },
+        );
+    }
+
+    fn send_query(&mut self, io: &mut Io, query: Query) {
+        if !io.is_online(&self.hub) {
+            return self.defer(io, query);
+        }
         let request = Request {
             to: self.hub.clone(),
             kind: RequestKind::Ability,
-            target: (if only_reads { RELAYED } else { wire::STEER }).into(),
-            payload,
-            limit: Some(MAX_OUTAGE),
+            target: (if query.only_reads() {
+                RELAYED
+            } else {
+                wire::STEER
+            })
+            .into(),
+            payload: query.payload.clone(),
+            limit: Some(query.deadline - io.now),
             key: None,
             headers: Headers::default(),
         };
@@ -108,17 +145,34 @@ impl Relay {
             node.request(now, &request, token)
         });
         let Ok((id, token)) = sent else {
-            return client
-                .into_iter()
-                .for_each(|it| io.respond(&it.request, unreachable()));
+            return self.defer(io, query);
         };
-        if only_reads {
+        if query.only_reads() {
             io.node.set_idempotent(&self.hub, &id);
         }
-        if let Some(client) = &client {
-            self.queries.by_user.add(client.payer.clone());
+        self.queries.open.insert(token, query);
+    }
+
+    fn defer(&mut self, io: &mut Io, query: Query) {
+        io.wake_after(query.deadline - io.now, Timer::Relay);
+        (self.queries.waiting).insert((query.deadline, io.next_id()), query);
+    }
+
+    /// Refuses the calls that have waited for too long, and sends the others if the hub is online.
+    pub(crate) fn resume_queries(&mut self, io: &mut Io) {
+        while let Some(first) = self.queries.waiting.first_entry()
+            && first.key().0 <= io.now
+        {
+            if let Some(client) = first.remove().client {
+                self.queries.by_user.remove(client.payer);
+                io.respond(&client.request, unreachable());
+            }
         }
-        self.queries.open.insert(token, Query { client, step });
+        if io.is_online(&self.hub) {
+            for query in std::mem::take(&mut self.queries.waiting).into_values() {
+                self.send_query(io, query);
+            }
+        }
     }
 
     /// Handles the hub's response. `local` lists the jobs of an app in this replica's own worker.
@@ -129,9 +183,14 @@ impl Relay {
         settlement: &Settlement,
         local: impl FnOnce(&Io, &AppId) -> Vec<JobInfo>,
     ) {
-        let Some(Query { client, step }) = self.queries.open.remove(&token) else {
+        let Some(query) = self.queries.open.remove(&token) else {
             return;
         };
+        // The hub has stopped, and a standby may follow.
+        if query.only_reads() && settlement.undelivered() == Some(Undelivered::PeerGone) {
+            return self.send_query(io, query);
+        }
+        let Query { client, step, .. } = query;
         let answer = self.answer_of(&step, settlement);
         let Some(client) = client else {
             return;

@@ -364,12 +364,34 @@ async fn without_its_hub_a_replica_serves_the_rest_and_asks_for_a_retry() {
         );
     }
     tokio::time::pause();
-    let started = tokio::time::Instant::now();
-    let response = site.submit("count", "k", 0).serve(&site.app).await;
-    assert_eq!(
-        (response.status().as_u16(), started.elapsed().as_secs()),
-        (503, 15)
-    );
+    for request in [site.submit("count", "k", 0), at(&site, "GET", "NApp.jobs")] {
+        let started = tokio::time::Instant::now();
+        let response = request.serve(&site.app).await;
+        assert_eq!(
+            (response.status().as_u16(), started.elapsed().as_secs()),
+            (503, 15)
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_list_waits_until_a_new_replica_has_reached_its_hub() {
+    let queue = Queue::start().await;
+    let one = queue.replica().await;
+    one.submit("count", "k", 1).send().await.json(202);
+    let two = Site::start(|it| queue.dialling(it).jobs_at(queue.target()).auth("wrong")).await;
+    let list = listed(&two, "ann");
+    let admit = async {
+        two.until("the request", |app| app.info().running == 1)
+            .await;
+        two.app
+            .connect(queue.target())
+            .auth(Payload::new(SECRET).unwrap())
+            .await
+            .unwrap();
+    };
+    let (jobs, ()) = tokio::join!(list, admit);
+    assert_eq!(jobs[0]["key"], "k");
 }
 
 #[tokio::test]
