@@ -1,6 +1,6 @@
 //! The requests that wait for jobs, and what each is still to be sent (specification, 15.2).
 //!
-//! A reader outlives its job until it has received the remaining parts and the response.
+//! A reader outlives its job until it has received the response. A result follows the remaining parts, and a failure discards them.
 
 mod absences;
 

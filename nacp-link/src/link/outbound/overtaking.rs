@@ -8,7 +8,7 @@
 //! one would otherwise undo its successor.
 //!
 //! A waiting signal keeps its place in the outbox, and counts as submitted. So the caps, a rewind and the end of a session treat it
-//! like any other record, and later records pass it.
+//! like any other record, and later records pass it. Only later signals other than aborts do not, and those include the segments of streams.
 
 use std::time::Instant;
 
