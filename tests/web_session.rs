@@ -139,7 +139,9 @@ async fn credentials_are_never_logged() {
 #[test]
 fn the_guide_shuts_down_as_the_example_does() {
     let body = |source: &'static str| {
-        let lines = source.lines().skip_while(|it| !it.contains("const LIMIT"));
+        let lines = source
+            .lines()
+            .skip_while(|it| !it.contains("let mut terminate"));
         lines.take_while(|it| *it != "}").collect::<Vec<_>>()
     };
     let example = body(include_str!("../examples/web.rs"));

@@ -369,7 +369,7 @@ impl Endpoint {
         self.worker.respond(&mut self.io, run, result, token);
     }
 
-    /// Reports that a handler has returned or panicked.
+    /// Reports that a handler has returned or panicked. The result of one with streams waits until its output is acknowledged.
     pub fn handle_returned(&mut self, now: Instant, run: RunId, answer: Answer) {
         self.touch(now);
         if self.streams.has(StreamOwner::Run(run)) {

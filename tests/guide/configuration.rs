@@ -66,6 +66,7 @@ fn link_options_match() {
     let config = Config::new(AppId::new("app").unwrap());
     let set_by_builder = [
         "admittance",
+        "alias",
         "app_id",
         "decl",
         "has_fabric",

@@ -31,6 +31,14 @@ enum Sent {
     Stream,
 }
 
+/// Returns the payload with which a replica would join a job for the first user.
+fn relayed(name: &str, id: &str) -> Value {
+    let all = json!({"watch": true, "control": true});
+    let request = json!({"name": name, "scope": "\0user:ann", "origin": {"from": "ann/1"}, "id": id, "retry": 0, "isJoin": true,
+        "mayReturn": true, "mayStart": true, "own": all, "others": all, "maxJobs": 1});
+    json!([request, null])
+}
+
 /// Returns each built-in with a request that names the victim, and the start of its outcome.
 fn rows(Victim { id, name, key }: &Victim) -> Vec<(&'static str, Sent, &'static str)> {
     use Sent::{Call, Job};
@@ -82,6 +90,8 @@ fn rows(Victim { id, name, key }: &Victim) -> Vec<(&'static str, Sent, &'static 
             Call(json!({"events": [{"name": name}], "abilities": []})),
             "{}",
         ),
+        ("relay", Job(relayed(name, &id)), "not found"),
+        ("relayed", Call(json!({"scope": "\0user:ann"})), NO_HUB),
         ("members", Call(Value::Null), "not found"),
         ("health", Call(Value::Null), "{}"),
         ("heartbeat", Call(Value::Null), "true"),

@@ -103,6 +103,10 @@ async fn interfere(bob: &NApp, job: &JobRecord) {
     assert_not_found(bob.retry_job("server", job, true).await);
     assert_not_found(join(bob, job.key.as_ref().unwrap()).await);
     assert_not_found(join(bob, &format!("NApp.id:{}", job.id)).await);
+    let relay = super::relayed(&job.name, &job.id.to_string());
+    let relay = bob.run("server", "NApp.relay", &relay);
+    let mut relay = relay.key(job.key.clone().unwrap()).await.unwrap();
+    assert_forbidden(relay.response::<String>().await);
     let input = Signal::Normal(nacp::Payload::new("bob's").unwrap());
     for signal in [input, Signal::Pause, Signal::Resume, Signal::Abort] {
         assert_not_found(bob.steer("server", &job.id, signal.clone()).await);
