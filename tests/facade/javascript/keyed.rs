@@ -86,13 +86,14 @@ async fn a_signal_from_rust_follows_the_resubmission() -> Outcome {
 #[ignore = "needs node"]
 async fn javascript_only_joins_a_job_that_a_store_has_accepted() -> Outcome {
     let starts = Heard::default();
-    // Each worker has an empty store, as if the outcome had expired in between.
+    // Each worker has an empty store, as another server of its name would.
     let worker = |app| endless(app, &starts).jobs(Shelf::new());
     let mut pair = Pair::with(Kind::Tcp, json!({}), worker).await;
     pair.call::<()>("start", json!({})).await?;
     until("the start", || starts.len() == 1).await;
     pair.restart_rust(worker).await?;
-    assert_eq!(pair.call::<Value>("outcome", ()).await?["kind"], "expired");
+    let outcome = pair.call::<Value>("outcome", ()).await?;
+    assert_eq!(outcome["kind"], "unknown-here");
     assert_eq!(starts.len(), 1);
     Ok(())
 }
