@@ -21,7 +21,7 @@ const DEPTH: usize = 3600;
 const WARM_UP: usize = 4096;
 
 /// The bytes of a queued job beyond its argument, in the costliest case.
-const RECORD: usize = 930;
+const RECORD: usize = 1090;
 
 #[test]
 #[ignore = "slow"]
