@@ -87,7 +87,7 @@ impl Placement {
         }
     }
 
-    /// Has a service's job wait that middleware has shed. That may concern only its user, so the replica goes on with the others.
+    /// Delays a service's job that middleware has shed. That may concern only its user, so the replica continues with the others.
     pub(crate) fn handle_shed(&mut self, id: JobId) {
         if let Some(attempt) = self.attempts.get_mut(id) {
             attempt.delay_after = Some(SHED_DELAY);

@@ -78,7 +78,7 @@ fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
     let Some((prefix, _)) = service::split(access.name) else {
         return granted(io, app, access);
     };
-    // A service's job is nobody's own at the hub. Its replicas have asked their own rights (specification, 16.9.2).
+    // No app of the hub owns a service's job. Its replicas have checked their own rights (specification, 16.9.2).
     let is_operator =
         || granted(io, app, access).unwrap_or_else(|| may_steer(io, app, access.name));
     Some(service::is_replica(io, app, prefix) || is_operator())

@@ -44,12 +44,6 @@ struct Query {
     deadline: Instant,
 }
 
-impl Query {
-    const fn only_reads(&self) -> bool {
-        !matches!(self.step, Step::Control { .. })
-    }
-}
-
 #[derive(Debug)]
 enum Step {
     List,
@@ -58,6 +52,12 @@ enum Step {
     Control {
         is_input: bool,
     },
+}
+
+impl Step {
+    const fn only_reads(&self) -> bool {
+        !matches!(self, Self::Control { .. })
+    }
 }
 
 #[derive(Debug)]
@@ -127,15 +127,11 @@ impl Relay {
         if !io.is_online(&self.hub) {
             return self.defer(io, query);
         }
+        let only_reads = query.step.only_reads();
         let request = Request {
             to: self.hub.clone(),
             kind: RequestKind::Ability,
-            target: (if query.only_reads() {
-                RELAYED
-            } else {
-                wire::STEER
-            })
-            .into(),
+            target: (if only_reads { RELAYED } else { wire::STEER }).into(),
             payload: query.payload.clone(),
             limit: Some(query.deadline - io.now),
             key: None,
@@ -147,7 +143,7 @@ impl Relay {
         let Ok((id, token)) = sent else {
             return self.defer(io, query);
         };
-        if query.only_reads() {
+        if only_reads {
             io.node.set_idempotent(&self.hub, &id);
         }
         self.queries.open.insert(token, query);
@@ -187,7 +183,7 @@ impl Relay {
             return;
         };
         // The hub has stopped, and a standby may follow.
-        if query.only_reads() && settlement.undelivered() == Some(Undelivered::PeerGone) {
+        if query.step.only_reads() && settlement.undelivered() == Some(Undelivered::PeerGone) {
             return self.send_query(io, query);
         }
         let Query { client, step, .. } = query;
@@ -237,9 +233,7 @@ impl Relay {
             };
         };
         let answer = failure::answer_of(&response.outcome, response.payload.clone());
-        match failure::is_ambiguous(answer.why(), answer.payload())
-            && !matches!(step, Step::Control { .. })
-        {
+        match failure::is_ambiguous(answer.why(), answer.payload()) && step.only_reads() {
             true => self.handle_refused(),
             false => answer,
         }
