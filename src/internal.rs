@@ -4,6 +4,7 @@ pub use nacp_jobs::Paging;
 // The CLI always has this feature, which builds `serde_json` anyway.
 #[cfg(feature = "schema")]
 pub use nacp_jobs::json;
+pub use nacp_jobs::service::split as split_service;
 pub use nacp_jobs::wire::KEEP_RESULTS;
 pub use nacp_link::{KnownUser, Login};
 use nacp_runtime::{DetachedCall, Waits};

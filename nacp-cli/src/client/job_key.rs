@@ -31,7 +31,8 @@ pub(crate) async fn is_needed(node: &NApp, app: &AppId, deadline: Instant) -> bo
 
 /// Returns whether the error of a submission proves that there is no job.
 ///
-/// A failing store does not: the write may have taken effect.
+/// A failing store does not: the write may have taken effect. `unknown-here` does, because a key is generated only for a hub, and
+/// no other server has its jobs.
 pub(crate) fn rules_out_job(error: &RequestError, was_accepted: bool) -> bool {
     if was_accepted {
         return matches!(

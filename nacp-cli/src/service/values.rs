@@ -105,7 +105,7 @@ pub(super) fn origins<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<String
 
 /// Returns whether a name has no `*`, except as in a service's job `api/*:export`.
 pub(super) fn is_exact(name: &str) -> bool {
-    !name.replacen("/*:", "", 1).contains('*')
+    name.matches('*').count() == usize::from(nacp::internal::split_service(name).is_some())
 }
 
 /// A list of job or ability names. `train*` is refused because it would silently match nothing.

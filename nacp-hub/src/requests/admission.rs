@@ -9,7 +9,6 @@ use nacp_jobs::owner::access;
 use nacp_jobs::owner::admission::{self, Admission, Found, Previous};
 use nacp_jobs::owner::argument;
 use nacp_jobs::owner::controls::Operator;
-use nacp_jobs::owner::digest::Digest;
 use nacp_jobs::owner::keyed::{Keyed, check_key};
 use nacp_jobs::owner::record::Verdict;
 use nacp_jobs::wire::relay::RELAY;
@@ -71,7 +70,7 @@ impl Hub {
             .key
             .strip_prefix(BY_ID)
             // A replica may join every job of its service, but its client only those in its scope.
-            .filter(|_| keyed.digest.is_none() && keyed.relayed.is_none())
+            .filter(|_| keyed.is_join && keyed.relayed.is_none())
         {
             Some(id) => {
                 let found = self.find_by_id(io, from, &keyed.key.name, id)?;
@@ -312,7 +311,7 @@ impl Hub {
             public_id,
             keyed.key.clone(),
             origin.from.clone(),
-            keyed.digest.unwrap_or_default(),
+            keyed.digest().unwrap_or_default(),
             self.ledger.clock().date(io.now),
         );
         record.set_submitter(origin.from, keyed.relayed.as_deref());
@@ -369,14 +368,9 @@ fn replacement<'a>(
     };
     // The jobs that wait for its batches look in that scope. But another user's new result must not be found there.
     if access::allows(io, app, JobAction::Control, record.subject(), false) {
-        let key = record.job_key();
-        (
-            replaced,
-            Some(Keyed {
-                key,
-                ..keyed.clone()
-            }),
-        )
+        let mut moved = keyed.clone();
+        moved.key = record.job_key();
+        (replaced, Some(moved))
     } else {
         (None, None)
     }
@@ -400,16 +394,9 @@ fn detached(
     options: &JobOptions,
 ) -> Result<Keyed, Answer> {
     check_key(&key.key)?;
-    Ok(Keyed {
-        key,
-        mode: None,
-        submission: (fresh_id(io), 0),
-        digest: Some(Digest::of_any_language(argument)),
-        argument: argument.clone(),
-        options: options.clone(),
-        age: None,
-        relayed: None,
-    })
+    let mut keyed = Keyed::new(key, (fresh_id(io), 0), Some(argument.clone()));
+    keyed.options = options.clone();
+    Ok(keyed)
 }
 
 fn held(id: JobId, job: &Job, keyed: &Keyed) -> Found<JobId> {

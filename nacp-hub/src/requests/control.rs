@@ -5,7 +5,7 @@ use nacp_jobs::io::Io;
 use nacp_jobs::owner::controls::{Operator, PendingControl};
 use nacp_jobs::owner::record::Verdict;
 use nacp_jobs::wire::Control;
-use nacp_jobs::{Mailbox, failure, service};
+use nacp_jobs::{failure, service};
 use nacp_link::{Answer, JobAction, RunningId};
 use nacp_proto::{AppId, Payload, Signal};
 
@@ -55,13 +55,8 @@ impl Hub {
             return;
         };
         let (state, record) = (job.state(), &job.record);
-        let (signal, charge) = match service::split(&record.name) {
-            Some(_) => self.callers.unread.admit(io, record.payer(), signal),
-            None => {
-                let account = io.node.memory().account_of(from);
-                (signal, account.map(|account| account.charge(Mailbox::COST)))
-            }
-        };
+        let user = service::split(&record.name).map(|_| record.payer());
+        let (signal, charge) = self.callers.unread.admit(io, from, user, signal);
         match signal {
             _ if record.is_aborted => return,
             Signal::Abort => {

@@ -65,7 +65,7 @@ pub fn decide<J>(
         Found::Unfinished(job, digest) => (Ok(Admission::Join(job)), digest),
         Found::Finished(job, previous) if replaces(keyed, &previous) => return start(Some(job)),
         Found::Finished(job, previous) => (Ok(Admission::Read(job)), previous.digest),
-        Found::Nothing { .. } if keyed.digest.is_none() => (Err(keyed.key.not_found()), None),
+        Found::Nothing { .. } if keyed.is_join => (Err(keyed.key.not_found()), None),
         Found::Nothing { has_run: true, .. } => (Err(failure::expired()), None),
         Found::Nothing { retention, .. } if keyed.mode == Some(Mode::Join) => {
             match keyed.age.is_some_and(|age| age < retention) {

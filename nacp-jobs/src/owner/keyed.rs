@@ -1,5 +1,6 @@
 //! Requests for keyed jobs (specification, 15.3.7).
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
 use nacp_link::{Answer, Requested};
@@ -43,8 +44,10 @@ pub struct Keyed {
     pub mode: Option<Mode>,
     pub submission: SubmissionId,
     pub argument: Payload,
-    /// `None` for `NApp.join`, which has no argument.
-    pub digest: Option<Digest>,
+    /// Whether it is `NApp.join`, which has no argument.
+    pub is_join: bool,
+    /// Computed on demand, because a replica leaves that to its hub.
+    digest: OnceCell<Digest>,
     pub options: JobOptions,
     /// The age of a resubmitted job, if its caller has given it.
     pub age: Option<Duration>,
@@ -53,6 +56,21 @@ pub struct Keyed {
 }
 
 impl Keyed {
+    /// Returns an unmarked request. One without an argument only joins.
+    pub fn new(key: JobKey, submission: SubmissionId, argument: Option<Payload>) -> Self {
+        Self {
+            key,
+            mode: None,
+            submission,
+            is_join: argument.is_none(),
+            argument: argument.unwrap_or_default(),
+            digest: OnceCell::new(),
+            options: JobOptions::default(),
+            age: None,
+            relayed: None,
+        }
+    }
+
     /// Returns the name of the job that a request is for.
     pub fn name_of(request: &Requested) -> Option<Text> {
         #[derive(Deserialize)]
@@ -98,15 +116,11 @@ impl Keyed {
             }
             _ => (target, None, unmarked, Some(request.payload.clone())),
         };
+        let key = access::scoped(io, &request.from, name, key);
         Ok(Self {
-            key: access::scoped(io, &request.from, name, key),
             mode,
-            submission,
-            digest: argument.as_ref().map(Digest::of_any_language),
-            argument: argument.unwrap_or_default(),
-            options: JobOptions::default(),
             age,
-            relayed: None,
+            ..Self::new(key, submission, argument)
         })
     }
 
@@ -127,41 +141,42 @@ impl Keyed {
             relayed.scope.len() <= scope::MAX_BYTES && scope::at_replica(it) == Some(&relayed.scope)
         });
         let scope = scope.ok_or_else(|| failure::bad_argument(&"the scope is invalid"))?;
+        let key = JobKey {
+            name: relayed.name.clone(),
+            key,
+            scope: Some(scope),
+        };
+        let submission = (relayed.id.clone(), relayed.retry);
+        let keyed = Self::new(key, submission, (!relayed.is_join).then_some(argument));
         Ok(Self {
-            key: JobKey {
-                name: relayed.name.clone(),
-                key,
-                scope: Some(scope),
-            },
             mode: relayed.mode,
-            submission: (relayed.id.clone(), relayed.retry),
-            digest: (!relayed.is_join).then(|| Digest::of_any_language(&argument)),
-            argument,
-            options: JobOptions::default(),
             age: relayed.age_ms.map(Duration::from_millis),
             relayed: Some(Box::new(relayed)),
+            ..keyed
         })
     }
 
     fn parse_submit(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
         check_key(&key)?;
         let (submit, argument, _): (Submit, _, _) = argument::split(&request.payload)?;
+        let key = access::scoped(io, &request.from, submit.name, key);
+        let submission =
+            (submit.id).map_or_else(|| (request.id.clone(), 0), |id| (id, submit.retry));
         Ok(Self {
-            key: access::scoped(io, &request.from, submit.name, key),
             mode: submit.mode,
-            submission: submit
-                .id
-                .map_or_else(|| (request.id.clone(), 0), |id| (id, submit.retry)),
-            digest: Some(Digest::of_any_language(&argument)),
-            argument,
             options: submit.options,
-            age: None,
-            relayed: None,
+            ..Self::new(key, submission, Some(argument))
         })
     }
 
+    /// Returns the argument's digest, or `None` for a join.
+    pub fn digest(&self) -> Option<Digest> {
+        let hash = || Digest::of_any_language(&self.argument);
+        (!self.is_join).then(|| *self.digest.get_or_init(hash))
+    }
+
     pub fn differs_from(&self, digest: Option<Digest>) -> bool {
-        self.digest.zip(digest).is_some_and(|(ours, theirs)| {
+        self.digest().zip(digest).is_some_and(|(ours, theirs)| {
             ours != theirs && !theirs.is_earlier_form_of(&self.argument)
         })
     }

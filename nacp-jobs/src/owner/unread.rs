@@ -1,6 +1,7 @@
-//! Bounds the input that the users of services have sent to jobs which have not read it (specification, 16.9.4).
+//! Charges the signals that jobs have not read to their senders.
 //!
-//! It arrives on the link between a replica and its hub. Charged to that, one user's input could end it for all.
+//! The input of a service's users arrives on the link between a replica and its hub. Charged to that, one user's input could end it
+//! for all, so each user has a share instead (specification, 16.9.4).
 
 use hashbrown::HashMap;
 use nacp_proto::{Account, AppId, Charge, Signal};
@@ -20,8 +21,18 @@ pub struct UnreadInput {
 }
 
 impl UnreadInput {
-    /// Returns a user's signal with its charge, or an abort in place of input for which there is no room.
-    pub fn admit(&mut self, io: &Io, user: AppId, signal: Signal) -> (Signal, Option<Charge>) {
+    /// Returns a signal with its charge, or an abort in place of input for which there is no room. `user` is given for a service's job.
+    pub fn admit(
+        &mut self,
+        io: &Io,
+        from: &AppId,
+        user: Option<AppId>,
+        signal: Signal,
+    ) -> (Signal, Option<Charge>) {
+        let Some(user) = user else {
+            let account = io.node.memory().account_of(from);
+            return (signal, account.map(|account| account.charge(Mailbox::COST)));
+        };
         let Signal::Normal(input) = signal else {
             return (signal, None);
         };

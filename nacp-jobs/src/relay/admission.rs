@@ -69,6 +69,7 @@ impl Relay {
         Ok(submission)
     }
 
+    /// Only the hub knows whether the job exists and who has started it, so this decides the rights for each case.
     fn describe(&self, io: &Io, request: &Requested, keyed: &Keyed) -> Relayed {
         let (from, key) = (&request.from, &keyed.key);
         let user = io.node.users().user_of(from).and_then(nacp_link::User::id);
@@ -93,7 +94,7 @@ impl Relay {
             retry: keyed.submission.1,
             mode: keyed.mode,
             age_ms: keyed.age.map(|age| age.as_millis() as u64),
-            is_join: keyed.digest.is_none(),
+            is_join: keyed.is_join,
             may_return: !io.node.apps().is_visit(from),
             may_start: access::allows_by_key(io, from, JobAction::Start, key, None),
             own: permits(from),

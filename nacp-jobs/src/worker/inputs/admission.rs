@@ -211,7 +211,8 @@ impl Worker {
             .record(io, &self.clock, request, keyed.argument.clone());
         record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
         self.outcomes.resume(&keyed, &mut record);
-        let job = Job::keyed(own.unwrap_or(keyed.key), keyed.digest, record);
+        let digest = keyed.digest();
+        let job = Job::keyed(own.unwrap_or(keyed.key), digest, record);
         let id = self.insert_requested(io, request, job);
         match self.jobs.get_mut(id) {
             Some(job) if self.store.is_open() => self.store.save_new(id, job),

@@ -4,14 +4,13 @@ use nacp_link::{Answer, JobAction, Reason, RunningId, Settlement, Undelivered};
 use nacp_proto::{AppId, Outcome, Payload, Signal, Text};
 
 use crate::effect::Effect;
-use crate::effect::mailbox::{Interrupted, Mailbox};
+use crate::effect::mailbox::Interrupted;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, ReaderId, RunId};
 use crate::io::{Io, Purpose, Timer};
 use crate::owner::controls::{Operator, PendingControl};
 use crate::owner::record::Field;
 use crate::wire::Control;
-use crate::wire::relay::Origin;
 use crate::wire::status::JobInfo;
 use crate::worker::Worker;
 use crate::worker::job::Job;
@@ -151,15 +150,8 @@ impl Worker {
         let Some(job) = self.jobs.get_mut(id) else {
             return;
         };
-        let (signal, mut charge) = match job.origin() {
-            Some(Origin { from, user }) => {
-                (self.unread).admit(io, user.as_ref().unwrap_or(from).clone(), signal)
-            }
-            None => {
-                let account = io.node.memory().account_of(from);
-                (signal, account.map(|account| account.charge(Mailbox::COST)))
-            }
-        };
+        let user = (job.origin()).map(|it| it.user.as_ref().unwrap_or(&it.from).clone());
+        let (signal, mut charge) = self.unread.admit(io, from, user, signal);
         let is_abort = signal == Signal::Abort;
         if is_abort && job.has_succeeded() {
             job.is_abort_deferred = true;
