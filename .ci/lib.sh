@@ -7,6 +7,12 @@ tools=$NACP_CACHE/tools
 # Debian installs nats-server in /usr/sbin.
 export PATH=$PATH:$tools/bin:/usr/sbin
 
+# Most steps share this build. Any other selection of packages changes the features of dependencies, and rebuilds them.
+# A plain `cargo test` leaves these features out, because with them it would build the CLI a second time.
+compiler=(--config "build.rustc-workspace-wrapper='$PWD/.ci/compiler'")
+workspace=(--workspace --config "$PWD/.ci/optimize.toml" "${compiler[@]}")
+workspace+=(--features 'nacp/http,nacp/typescript,nacp-fuzz/http,nacp-test-support/axum,nacp-test-support/schemas')
+
 run() {
     echo "+ $*" >&2
     "$@"
@@ -62,11 +68,11 @@ find_more_tests() {
     more_tests=("${more_tests[@]/#/--test=}")
 }
 
-# simulate FILTER... runs those tests of the link's and the jobs' simulations, and the spool's seeds, optimized and with assertions.
-simulate() {
-    local -x CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
-    test_matching "$*" cargo test --release --no-fail-fast -p nacp-link -p nacp-jobs -p nacp-hub --features nacp-jobs/http --test simulation -- --include-ignored
-    test_matching every_seed cargo test --release -p nacp-spool --lib --
+# Builds the CLI and the examples, and sets `programs` to their folder.
+build_programs() {
+    run cargo build --quiet "${workspace[@]}" --bins --examples
+    # shellcheck disable=SC2034
+    programs=$(realpath "${CARGO_TARGET_DIR:-target}/debug")
 }
 
 # need_debian PROGRAM[=PACKAGE]...

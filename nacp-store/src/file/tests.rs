@@ -346,12 +346,7 @@ fn new_and_upgraded_files_are_private_and_open_in_plain_redb() {
 fn a_crash_at_any_step_of_a_saved_stores_migration_and_first_write_loses_nothing() {
     let mut rng = ChaCha8Rng::seed_from_u64(2);
     let added = (b"\xff\xff".to_vec(), b"added".to_vec());
-    // `.ci/release stores` selects all of them.
-    let prefixes = std::env::var("NACP_SAVED_STORES");
-    let prefixes = prefixes
-        .as_deref()
-        .unwrap_or("0.2.0 0.2.7/hub-killed.redb.gz 0.2.7/drained.redb.gz");
-    for (image, entries) in prefixes.split(' ').flat_map(released_stores) {
+    for (image, entries) in released_stores("") {
         let extended = [&entries[..], std::slice::from_ref(&added)].concat();
         for steps in 0.. {
             let disk = SimulatedDisk::new(&image);
