@@ -46,13 +46,13 @@ impl Endpoint {
     /// Returns a request for a job if it is to be relayed. The worker refuses one that is invalid.
     fn relayed(&self, request: &Requested) -> Option<Keyed> {
         let key = request.options.as_ref()?.key.clone()?;
-        if request.target.as_deref() == Some(wire::SUBMIT) {
-            return None;
-        }
-        let keyed = Keyed::parse(&self.io, request, key).ok()?;
-        let JobKey { name, key, .. } = keyed.key.clone();
-        let known = self.worker.resolve(&self.io, &request.from, name, key);
-        self.relays(&known).then_some(keyed)
+        // As it was sent: the hub joins its own attempts under the qualified name, and those must not go back to it.
+        let name = Keyed::name_of(request)?;
+        let known = self
+            .worker
+            .resolve(&self.io, &request.from, name, key.clone());
+        let has_options = request.target.as_deref() == Some(wire::SUBMIT);
+        (!has_options && self.relays(&known)).then(|| Keyed::parse(&self.io, request, key).ok())?
     }
 
     fn relay_takes_call(&mut self, request: &Requested) -> bool {
