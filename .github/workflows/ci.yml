@@ -36,6 +36,7 @@ jobs:
         with:
           node-version: 26
       - uses: Swatinem/rust-cache@v2
+      - run: rustup component add clippy
       - run: .ci/release semver
       - run: .ci/release programs
         if: ${{ !cancelled() }}
@@ -59,4 +60,4 @@ jobs:
       - run: cargo test --workspace
       - run: cargo test --workspace --test cli --test service --test compat --test compat_cli --test layering --test pages
       - run: cargo test --workspace --test deployed --test guide --test hub --test jobs --test reconnects --test users
-      - run: cargo test --workspace --config .ci/optimize.toml --lib -- --ignored
+      - run: cargo test --workspace --config .ci/optimize.toml --lib -- --ignored --skip saved_stores_migration

@@ -1,4 +1,4 @@
-# The slow checks: weekly, and on demand before a release. Each step of `.ci/release` is a job, so that they run side by side.
+# The slow checks: weekly, and on demand before a release.
 name: Release
 on:
   workflow_dispatch:
@@ -9,29 +9,17 @@ permissions:
   contents: read
 
 jobs:
-  list:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    outputs:
-      commands: ${{ steps.list.outputs.commands }}
-    steps:
-      - uses: actions/checkout@v7
-      - id: list
-        run: |
-          names=$(.ci/release --help 2>&1 | sed -n 's/^steps: //p')
-          test -n "$names"
-          commands=$(jq -Rc 'split(" ") - ["systemd"] | map("release " + .) + ["long"]' <<<"$names")
-          echo "commands=$commands" >>"$GITHUB_OUTPUT"
-
   check:
     name: ${{ matrix.command }}
-    needs: list
     strategy:
       fail-fast: false
       matrix:
-        command: ${{ fromJSON(needs.list.outputs.commands) }}
+        command: [release, long]
     runs-on: ubuntu-24.04
-    container: rust:1.100-bookworm
+    container:
+      image: rust:1.100-bookworm
+      # For systemd-nspawn.
+      options: --privileged
     timeout-minutes: 300
     env:
       LONG_MINUTES: 240
@@ -51,13 +39,3 @@ jobs:
         with:
           init-shell: none
       - run: .ci/${{ matrix.command }}
-
-  # systemd-nspawn needs privileges that a job's container lacks, so this runs on the virtual machine.
-  systemd:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - run: rustup toolchain install 1.100 --profile minimal
-      - run: rustup default 1.100
-      - run: .ci/release systemd
