@@ -16,11 +16,14 @@ fn documented() -> &'static str {
     rest.split_once("```").unwrap().0
 }
 
-/// Each client's principal is `ann`.
+/// Each client's principal is `ann`, except that `meter` is its own user.
 async fn replica(folder: &Folder, hub: &Service) -> NApp {
     let server = app("api").listen("127.0.0.1:0");
     let server = server
-        .policy_with(async |_: Applicant| Admission::admit().principal("ann"))
+        .policy_with(async |it: Applicant| match it.app.as_str() {
+            "meter" => Admission::admit(),
+            _ => Admission::admit().principal("ann"),
+        })
         .tls(Tls::from_folder(folder.path("keys"), "api"))
         .names_in(folder.path("names"))
         .jobs_at(format!("hub@{}", hub.address()))
@@ -31,8 +34,8 @@ async fn replica(folder: &Folder, hub: &Service) -> NApp {
     server.start().await.unwrap()
 }
 
-async fn greet(replica: &NApp) -> Result<(String, u32), RequestError> {
-    let client = app("ann/phone").start().await.unwrap();
+async fn greet(replica: &NApp, name: &str) -> Result<(String, u32), RequestError> {
+    let client = app(name).start().await.unwrap();
     let target = format!("api@{}", replica.listen_addresses()[0]);
     client.connect(target).await.unwrap();
     let mut job = client.run("api", "greet", &()).key("k").await?;
@@ -51,7 +54,10 @@ async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
         let one = replica(&folder, &hub).await;
         let two = replica(&folder, &hub).await;
         for replica in [&one, &two] {
-            assert_eq!(greet(replica).await.unwrap(), ("user:ann".into(), 1));
+            assert_eq!(
+                greet(replica, "ann/phone").await.unwrap(),
+                ("user:ann".into(), 1)
+            );
         }
         let list = format!(
             "-t hub@{} --keys keys --as admin/* jobs --all --json",
@@ -70,6 +76,24 @@ async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
             [json!(["api/*:greet", "k", "user:ann"])]
         );
     }
+}
+
+#[tokio::test]
+async fn the_table_of_jobs_names_a_services_user_that_is_no_principal() {
+    let folder = Folder::new();
+    folder.keys("keys", "hub api admin/*");
+    folder.write("hub.toml", documented());
+    let hub = folder.spawn(&mut folder.command("hub hub.toml --listen tls://127.0.0.1:0"));
+    let replica = replica(&folder, &hub).await;
+    assert_eq!(greet(&replica, "meter").await.unwrap(), ("meter".into(), 1));
+    let list = format!(
+        "-t hub@{} --keys keys --as admin/* jobs --all",
+        hub.address()
+    );
+    let mut list = folder.command(&list);
+    let table = list.env("XDG_STATE_HOME", folder.path("state")).output();
+    let table = String::from_utf8(table.unwrap().stdout).unwrap();
+    assert!(table.trim_end().ends_with("  of meter"), "{table}");
 }
 
 #[tokio::test]

@@ -136,8 +136,9 @@ impl Record {
             .retried_by
             .as_ref()
             .map(|app| format!("retried by {app}"));
-        // An app id is no news, whereas a principal's jobs come from many.
-        let user = self.user.iter().filter(|it| it.starts_with("user:"));
+        // An app id is no news, whereas a principal's jobs come from many, and a service's come through its replicas.
+        let is_relayed = nacp::internal::split_service(&self.name).is_some();
+        let user = (self.user.iter()).filter(|it| is_relayed || it.starts_with("user:"));
         let user = user.map(|it| format!("of {it}"));
         let mut parts = Vec::from_iter(self.status(meter).into_iter().chain(retried).chain(user));
         let reason = self.wait_reason.as_deref();
