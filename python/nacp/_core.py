@@ -168,10 +168,9 @@ class Core:
         check_text(name, "name")
 
         def read(native: _native.Job) -> JobCore:
-            job = JobCore(native, name, self)
             if not awaits_acceptance:
-                self.losses.add_job(name if key is None else f"{name} {key!r}", job)
-            return job
+                self.losses.add_job(name if key is None else f"{name} {key!r}", native)
+            return JobCore(native, name, self)
 
         def send(remaining: float) -> Operation[JobCore]:
             # The default must not limit how long the job takes.

@@ -12,7 +12,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Iterator
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from . import _exit_status, _native
 from ._errors import Aborted, Closed, Error, Failed, Undelivered
@@ -28,21 +28,16 @@ _LOCAL = 2.0
 _NAMED = 5
 
 
-class _Handle(Protocol):
-    job: _native.Job
-
-
 class _Entry(NamedTuple):
     name: str
     #: Ends with whether the job was accepted before it ended.
     acceptance: Operation[bool]
-    handle: weakref.ref[_Handle]
     claim: _native.Claim
 
     def unread(self) -> _native.Job | None:
         """Returns the job if it has ended unaccepted and its holder does not know how. The library reports a dropped one."""
-        handle = self.handle()
-        return handle.job if handle and not self.acceptance.get() and not handle.job.is_read else None
+        job = self.claim.job()
+        return job if job and not self.acceptance.get() and not job.is_read else None
 
     def is_accepted(self) -> bool:
         with contextlib.suppress(Closed):
@@ -79,7 +74,7 @@ class Losses:
             self._is_due = True
             _ALL.add(self)
 
-    def add_job(self, name: str, handle: _Handle) -> None:
+    def add_job(self, name: str, job: _native.Job) -> None:
         self.watch()
         # Checking two for each new one keeps the settled entries fewer than the others.
         for _ in range(2):
@@ -89,8 +84,7 @@ class Losses:
                     self._entries.append(entry)
             except (IndexError, Closed):
                 break
-        job = handle.job
-        self._entries.append(_Entry(name, Operation(job.accepted(), decode), weakref.ref(handle), job.claim()))
+        self._entries.append(_Entry(name, Operation(job.accepted(), decode), job.claim()))
 
     def add_event(self) -> None:
         self.watch()

@@ -61,6 +61,7 @@ class Call:
 
 @final
 class Claim:
+    def job(self) -> Job | None: ...
     def hold(self) -> None: ...
 
 class Job:

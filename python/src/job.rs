@@ -186,6 +186,7 @@ impl Job {
 
     fn claim(&self) -> PyResult<Claim> {
         Ok(Claim(Local::new(Claimed {
+            job: Arc::downgrade(self.job()?),
             response: Arc::downgrade(&self.job()?.response),
             held: Mutex::default(),
             host: Arc::clone(&self.0.get()?.host),
@@ -235,6 +236,7 @@ impl Job {
 pub(crate) struct Claim(Local<Claimed>);
 
 struct Claimed {
+    job: Weak<JobState>,
     response: Weak<Response>,
     held: Mutex<Option<Arc<Response>>>,
     host: Arc<Host>,
@@ -251,6 +253,14 @@ impl Drop for Claimed {
 
 #[pymethods]
 impl Claim {
+    /// Returns the job if it has a handle. Python clears its own weak references earlier, and may run finalizers in between.
+    fn job(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
+        let claimed = self.0.get()?;
+        let job = claimed.job.upgrade();
+        job.map(|job| job.wrap(py, Arc::clone(&claimed.host)))
+            .transpose()
+    }
+
     /// Holds the job for as long as this object lives, if its acceptance is still awaited or it has a handle.
     fn hold(&self) -> PyResult<()> {
         let claimed = self.0.get()?;

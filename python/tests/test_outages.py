@@ -272,6 +272,19 @@ nacp.connect(sys.argv[1]).run("typo")
     assert (status, errors.splitlines()[-1], (farm.folder / "kept").read_text()) == (120, "cleaned up", "buffered")
 
 
+def test_a_loss_is_reported_if_the_job_and_its_client_are_collected_together(farm, remote):
+    script = """
+import gc, nacp, sys
+cycle = [nacp.connect(sys.argv[1]).run("typo")]
+cycle.append(cycle)
+del cycle
+gc.collect()
+"""
+    status, _, errors = farm.run(sys.executable, "-c", script, remote.address)
+    loss = "1 jobs were not accepted, and may be lost: typo (no job handler registered for 'typo')"
+    assert (status, errors.splitlines()) == (120, [loss])
+
+
 def test_a_loss_does_not_replace_the_exception_that_ends_a_block(remote, caplog):
     with pytest.raises(KeyError), nacp.connect(remote.address) as client:
         raise KeyError(client.run("typo"))
