@@ -18,6 +18,15 @@ run() {
     "$@"
 }
 
+# stalled COMMAND... runs it, and if NACP_STALL_SEED is set, stops it for up to a second at a time, as on a busy laptop.
+stalled() {
+    if [[ ${NACP_STALL_SEED:-} ]]; then
+        need_debian python3
+        set -- .ci/stall.py --seed "$NACP_STALL_SEED" -- "$@"
+    fi
+    run "$@"
+}
+
 has() {
     command -v "$1" >/dev/null
 }
