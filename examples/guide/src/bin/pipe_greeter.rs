@@ -20,7 +20,7 @@ async fn main() -> anyhow::Result<()> {
 
     // The peer is the parent process.
     let channel = Channel::from_io(join(stdin(), stdout()), &Options::default());
-    greeter.accept(channel);
+    greeter.accept(channel.local());
     hung_up.await?;
     Ok(())
 }
