@@ -58,7 +58,7 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) connect_timeout: Option<Duration>,
 
-    /// Our app id [default: nacp-cli- and 8 random digits]
+    /// Our app id [default: nacp-cli- and a random suffix]
     #[arg(
         long = "as",
         global = true,

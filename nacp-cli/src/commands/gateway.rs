@@ -33,7 +33,7 @@ All keys:
   [tls]         keys ca cert key
   [apps.NAME]   secret-file user offer watch shared-jobs
   [nats]        servers network user password-file token-file nkey-file
-                credentials-file ca cert key
+                credentials-file ca cert key expose-auth
 
 SIGHUP reloads everybody, [tls] and [apps], and disconnects apps that are no
 longer admitted. Other keys need a restart. An invalid file changes nothing.
