@@ -226,7 +226,7 @@ async fn subscriptions_with_many_segments() {
             Ok(())
         })
     };
-    victim.withstands(attack).await;
+    victim.withstands_long_turns(attack).await;
 }
 
 /// Strangers who say one byte after another of a register, and never come to its end.

@@ -52,6 +52,29 @@ impl Victim {
         &self,
         attack: impl FnOnce(String) -> F + Send + 'static,
     ) {
+        let (wait, _) = self.serve_during(attack).await;
+        assert!(wait <= PATIENCE, "honest apps wait for {wait:?}");
+    }
+
+    /// The same for an attack of which one turn can exceed the patience in an unoptimized build. Honest apps must still be served
+    /// between its turns.
+    pub(crate) async fn withstands_long_turns<F: Future<Output = u64>>(
+        &self,
+        attack: impl FnOnce(String) -> F + Send + 'static,
+    ) {
+        let (wait, computed) = self.serve_during(attack).await;
+        let patience = match IS_MEASURING {
+            true => PATIENCE,
+            false => PATIENCE.max(computed / 10),
+        };
+        assert!(wait <= patience, "honest apps wait for {wait:?}");
+    }
+
+    /// Returns the wait of the honest apps and the victim's CPU time. The wait is the median, since other programs share the machine.
+    async fn serve_during<F: Future<Output = u64>>(
+        &self,
+        attack: impl FnOnce(String) -> F + Send + 'static,
+    ) -> (Duration, Duration) {
         let (before, began) = (self.time(), Instant::now());
         let honest = self.honest("honest").await;
         let notes = NotesClient::new(&honest, "victim");
@@ -103,14 +126,8 @@ impl Victim {
             waits[waits.len() - 1],
             self.peak() >> 20
         );
-        // Unoptimized, one turn of a costly attack can take longer. The honest app must still be served between its turns.
-        let patience = match IS_MEASURING {
-            true => PATIENCE,
-            false => PATIENCE.max(computed / 10),
-        };
-        // Other programs take the machine now and then, too.
-        assert!(half <= patience, "honest apps wait for {half:?}");
         assert!(self.peak() < MEMORY, "it took {} MiB", self.peak() >> 20);
         assert_eq!(notes.echo(small.clone()).await.unwrap(), small);
+        (half, computed)
     }
 }
