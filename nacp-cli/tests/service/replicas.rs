@@ -42,6 +42,13 @@ async fn greet(replica: &NApp, name: &str) -> Result<(String, u32), RequestError
     within("the result", job.response()).await
 }
 
+fn as_admin(folder: &Folder, hub: &Service, command: &str) -> String {
+    let hub = hub.address();
+    let mut cli = folder.command(&format!("-t hub@{hub} --keys keys --as admin/* {command}"));
+    let output = cli.env("XDG_STATE_HOME", folder.path("state")).output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
 #[tokio::test]
 async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
     for config in [documented(), crate::hub::DEPLOYED] {
@@ -59,17 +66,8 @@ async fn replicas_with_their_services_certificate_need_no_list_of_jobs() {
                 ("user:ann".into(), 1)
             );
         }
-        let list = format!(
-            "-t hub@{} --keys keys --as admin/* jobs --all --json",
-            hub.address()
-        );
-        let listed = folder
-            .command(&list)
-            .env("XDG_STATE_HOME", folder.path("state"))
-            .output()
-            .unwrap()
-            .stdout;
-        let listed: Value = serde_json::from_slice(&listed).unwrap();
+        let listed: Value =
+            serde_json::from_str(&as_admin(&folder, &hub, "jobs --all --json")).unwrap();
         let jobs = listed["jobs"].as_array().unwrap().iter();
         assert_eq!(
             Vec::from_iter(jobs.map(|it| json!([it["name"], it["key"], it["user"]]))),
@@ -86,13 +84,7 @@ async fn the_table_of_jobs_names_a_services_user_that_is_no_principal() {
     let hub = folder.spawn(&mut folder.command("hub hub.toml --listen tls://127.0.0.1:0"));
     let replica = replica(&folder, &hub).await;
     assert_eq!(greet(&replica, "meter").await.unwrap(), ("meter".into(), 1));
-    let list = format!(
-        "-t hub@{} --keys keys --as admin/* jobs --all",
-        hub.address()
-    );
-    let mut list = folder.command(&list);
-    let table = list.env("XDG_STATE_HOME", folder.path("state")).output();
-    let table = String::from_utf8(table.unwrap().stdout).unwrap();
+    let table = as_admin(&folder, &hub, "jobs --all");
     assert!(table.trim_end().ends_with("  of meter"), "{table}");
 }
 
