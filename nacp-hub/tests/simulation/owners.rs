@@ -1,7 +1,8 @@
 //! Simulation of app ids that pass from user to user, at a worker or a hub, directly or through a gateway (specification, section 20).
 //!
-//! All users choose from a few keys. In half of the runs the store begins as 0.2.7 would have left it. A [`model`] says which job each
-//! key means and who may see it, and every answer of the [`network`] must equal the model's.
+//! All users choose from a few keys. In half of the runs the store begins as 0.2.7 would have left it, with shared keys or with one
+//! app's private ones. A [`model`] says which job each key means and who may see it, and every answer of the [`network`] must
+//! equal the model's.
 
 mod directed;
 mod model;
@@ -96,6 +97,7 @@ impl Run {
 
     fn step(&mut self, may_change: bool) {
         let app = self.rng.index(APPS.len());
+        let app = self.model.sole_caller().unwrap_or(app);
         match self.rng.index(12) {
             0..5 => self.submit(app),
             5 | 6 => self.finish_one(),
@@ -119,17 +121,19 @@ impl Run {
 }
 
 fn run(seed: u64) {
-    let [is_hub, has_gateway, is_upgraded] = [1, 2, 4].map(|bit| seed & bit != 0);
+    let [is_hub, has_gateway, is_upgraded, is_private] = [1, 2, 4, 8].map(|bit| seed & bit != 0);
+    let mut rng = Rng::new(seed);
+    let private = (is_upgraded && is_private).then(|| rng.index(APPS.len()));
     let mut run = Run {
-        rng: Rng::new(seed),
+        rng,
         network: Network::new(is_hub, has_gateway),
-        model: Model::default(),
+        model: Model::new(private),
     };
     if is_upgraded {
         run.restart();
         (0..STEPS / 4).for_each(|_| run.step(false));
     }
-    run.network.upgrade(None);
+    run.network.upgrade(private.map(|app| APPS[app]));
     run.model.upgrade();
     run.restart();
     (0..STEPS).for_each(|_| run.step(true));

@@ -79,6 +79,28 @@ fn taking_a_tenants_name_for_an_id_opens_none_of_its_stored_jobs() {
 }
 
 #[test]
+fn a_job_that_replaces_a_stored_failure_runs_once() {
+    let app = 2;
+    for is_hub in [false, true] {
+        for scope in [None, Some(APPS[app])] {
+            let mut network = Network::new(is_hub, false);
+            network.restart_server();
+            network.log_in(app, Credential::Id);
+            network.submit(app, 1, "k");
+            network.finish(1, true);
+            network.upgrade(scope);
+            network.restart_server();
+            network.log_in(app, Credential::Id);
+            network.take_outcomes();
+            network.succeed(app, 2, "k");
+            network.submit(app, 3, "k");
+            assert_eq!(network.take_starts(), [1, 2]);
+            assert_eq!(network.take_outcomes(), [(2, Ok(2)), (3, Ok(2))]);
+        }
+    }
+}
+
+#[test]
 fn a_deletion_counts_the_jobs_of_other_users() {
     for (is_hub, evicts) in [(false, false), (false, true), (true, false), (true, true)] {
         let mut network = upgraded(is_hub);

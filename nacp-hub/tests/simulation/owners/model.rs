@@ -32,6 +32,8 @@ impl Credential {
 enum Owner {
     /// Everybody, before the upgrade.
     Shared,
+    /// An app id with private keys, before the upgrade.
+    Private(usize),
     Strangers,
     User(Credential),
     App(&'static str),
@@ -48,6 +50,8 @@ struct Job {
 #[derive(Default)]
 pub(super) struct Model {
     is_upgraded: bool,
+    /// The only caller before the upgrade, if its keys were private.
+    private: Option<usize>,
     credentials: [Credential; APPS.len()],
     /// By the number of the request that has created it.
     jobs: BTreeMap<u64, Job>,
@@ -57,6 +61,17 @@ pub(super) struct Model {
 }
 
 impl Model {
+    pub(super) fn new(private: Option<usize>) -> Self {
+        Self {
+            private,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn sole_caller(&self) -> Option<usize> {
+        self.private.filter(|_| !self.is_upgraded)
+    }
+
     pub(super) const fn upgrade(&mut self) {
         self.is_upgraded = true;
     }
@@ -68,7 +83,7 @@ impl Model {
 
     fn owner(&self, app: usize) -> Owner {
         match self.credentials[app] {
-            _ if !self.is_upgraded => Owner::Shared,
+            _ if !self.is_upgraded => self.private.map_or(Owner::Shared, Owner::Private),
             Credential::None => Owner::Strangers,
             Credential::Id if APPS[app].starts_with("team/") => Owner::App("team"),
             Credential::Id => Owner::App(APPS[app]),
@@ -86,7 +101,8 @@ impl Model {
                 .iter()
                 .find(|(_, it)| it.owner == owner && it.key == key)
         };
-        let found = find(owner).or_else(|| find(Owner::Shared));
+        let order = [owner, Owner::Private(app), Owner::Shared];
+        let found = order.into_iter().find_map(find);
         let job = found.map_or(number, |(number, _)| *number);
         self.jobs.entry(job).or_insert_with(|| Job {
             owner,
@@ -113,6 +129,7 @@ impl Model {
         self.credentials[app] == Credential::Operator
             || match job.owner {
                 Owner::Shared => waits || job.from == app || is_teams,
+                Owner::Private(submitter) => submitter == app,
                 Owner::Strangers => waits,
                 Owner::User(_) | Owner::App(_) => job.owner == owner,
             }
