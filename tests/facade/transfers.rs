@@ -372,10 +372,13 @@ async fn give_up_half_way(net: Net, rounds: u32, cut_every: Option<u32>) -> Outc
     // An ACK says that a signal has come, not that its handler has looked at it.
     crate::support::until("all signals", || heard.len() >= rounds as usize).await;
     assert_eq!(heard.all(), (0..rounds).collect::<Vec<_>>(), "seed {seed}");
+    // A request that is given up need not start, so on a slow machine this is the only one that does.
+    let kept = client.request_raw("server", "examine", payloads[0].clone());
+    within("the kept request", kept).await?;
     let (whole, torn) = (whole.load(Ordering::SeqCst), torn.load(Ordering::SeqCst));
     assert_eq!(torn, 0, "seed {seed}");
     assert!(
-        (1..=rounds as usize).contains(&whole),
+        (1..=rounds as usize + 1).contains(&whole),
         "{whole}, seed {seed}"
     );
     job.pause().await?;
