@@ -166,17 +166,19 @@ async fn a_store_and_a_program_with_plain_redb_exclude_each_other_in_both_orders
     drop(database);
     let store = JobStore::open(&path).unwrap();
     assert_matches!(
-        redb::Database::open(&path),
-        Err(redb::DatabaseError::DatabaseAlreadyOpen)
-    );
-    assert_matches!(
         redb2::Database::open(&path),
         Err(redb2::DatabaseError::DatabaseAlreadyOpen)
     );
-    let mut sharing = redb::Builder::new();
-    sharing.set_concurrency_mode(redb::ConcurrencyMode::MultiWriter);
-    // On Windows, redb waits for the lock in this mode.
-    assert!(cfg!(windows) || sharing.open(&path).is_err());
+    // On Windows, redb 5 waits for a file that is locked as a whole.
+    if !cfg!(windows) {
+        assert_matches!(
+            redb::Database::open(&path),
+            Err(redb::DatabaseError::DatabaseAlreadyOpen)
+        );
+        let mut sharing = redb::Builder::new();
+        sharing.set_concurrency_mode(redb::ConcurrencyMode::MultiWriter);
+        assert!(sharing.open(&path).is_err());
+    }
     assert_eq!(store.load().await.unwrap(), filled());
 
     let (_directory, path) = scratch();

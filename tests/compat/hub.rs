@@ -245,6 +245,10 @@ impl Store {
     }
 
     /// Makes the app a hub on this store.
+    #[cfg_attr(
+        not(target_os = "linux"),
+        expect(clippy::unused_async, reason = "only PostgreSQL awaits")
+    )]
     pub(crate) async fn attach(&self, builder: Builder, config: HubConfig) -> Result<Builder> {
         Ok(match self {
             Self::File(file) => builder.hub(JobStore::open(file.path())?, config),
