@@ -114,6 +114,7 @@ fn t_01_memory_does_not_follow_declared_lengths() {
 }
 
 /// Returns how many times larger than its encoding a list of these items is once it is decoded.
+#[cfg(target_pointer_width = "64")]
 fn growth<T: serde::de::DeserializeOwned>(item: &[u8]) -> u64 {
     let item = Payload::from_cbor(item.to_vec()).unwrap();
     let list = Payload::array(&vec![item; 4096]);
